@@ -30,7 +30,7 @@ test: tier ## unit and smoke tests (RUN=regexp); needs only Go, make and git
 
 ci: export CI := true
 ci: tier ## deterministic checks for every merge (setup: .ci/install ci)
-	@$(TIER) $(TEST_PARTS) generate-check:10m page-check:5m lint:20m properties:5m e2e-ci:5m \
+	@$(TIER) $(TEST_PARTS) generate-check:10m ui-check:5m lint:20m properties:5m e2e-ci:5m \
 	  sim-ci:20m wasip1:5m tla-ci:5m
 
 nightly: export CI := true

@@ -137,7 +137,7 @@ func (b internalAPI) Gather(
 		return ReadInfo{}, err
 	}
 	for _, s := range shares {
-		accept(s.from, s.answer)
+		accept(s.from, s.response)
 	}
 	return readOf(shares, 0), nil
 }
@@ -158,12 +158,12 @@ func (b internalAPI) Write(
 
 func (b internalAPI) WriteAtOwner(
 	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
-) (answer *lockstepv1.NodeFrame, err error) {
+) (response *lockstepv1.NodeFrame, err error) {
 	write := func(s *Session) (err error) {
 		r := s.newRequest(op, path, nil)
 		r.withdraws = withdraw
 		r.frame.Body = build(&r.header).GetBody()
-		answer, err = change(ctx, r, wholeFrame)
+		response, err = change(ctx, r, wholeFrame)
 		return err
 	}
 	if b.session != nil {
@@ -171,7 +171,7 @@ func (b internalAPI) WriteAtOwner(
 	} else {
 		err = writeAtOwner(ctx, b.target, op, path, write)
 	}
-	return answer, err
+	return response, err
 }
 
 func wholeFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame { return f }
@@ -213,13 +213,13 @@ func (b internalAPI) ReadClocks() validity.Reading { return b.cluster.now() }
 
 func (b internalAPI) RequestTimeout() time.Duration { return b.cluster.cfg.RequestTimeout }
 
-// Refuse returns the error of the circuit breaker for a read with this context, or nil.
-func (b internalAPI) Refuse(ctx context.Context, op, path string) error {
+// Reject returns the error of the circuit breaker for a read with this context, or nil.
+func (b internalAPI) Reject(ctx context.Context, op, path string) error {
 	cluster, err := b.target.owner(path)
 	if err != nil {
 		return withOp(op, path, err)
 	}
-	return cluster.blame(cluster.links[0].breaker.refuse(ctx, op, path, noLimit))
+	return cluster.blame(cluster.links[0].breaker.reject(ctx, op, path, noLimit))
 }
 
 // ClusterOf returns the cluster of an acquired lease.
@@ -284,7 +284,7 @@ func (b internalAPI) Backup(ctx context.Context, w io.Writer) error {
 				return to.err
 			case ctx.Err() != nil:
 				return &Error{Op: "backup", Err: ErrUnavailable, Detail: "it was interrupted", Cause: cause(ctx)}
-			case to.written > 0, errors.Is(err, ErrNotPermitted): // the others would refuse it, too, and record it again
+			case to.written > 0, errors.Is(err, ErrNotPermitted): // the others would reject it, too, and record it again
 				return withOp("backup", "", err)
 			}
 			errs, fatal = append(errs, err), fatal && permanent(err)
@@ -365,9 +365,9 @@ func (c *Cluster) backup(ctx context.Context, address string, request *lockstepv
 			return nil
 		case *lockstepv1.BackupFrame_Problem:
 			_, err = classify(body.Problem)
-			var refused *Error
-			if errors.As(err, &refused) && errors.Is(refused, ErrNotPermitted) {
-				refused.Reason = ReasonForbidden // a node refuses a backup for no other reason
+			var rejected *Error
+			if errors.As(err, &rejected) && errors.Is(rejected, ErrNotPermitted) {
+				rejected.Reason = ReasonForbidden // a node rejects a backup for no other reason
 			}
 		default:
 			err = fmt.Errorf("%s sent an unknown frame", n.node())

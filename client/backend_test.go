@@ -81,7 +81,7 @@ func TestInvalidRequestsOfOperatorsAreNotSent(t *testing.T) {
 		}
 		for _, bad := range []string{"/caf\xe9", "/" + strings.Repeat("a", 4096)} {
 			calls := map[string]error{"set rules": a.SetRules(ctx, bad, admin.RuleSeed(1))}
-			calls["set rights"] = a.SetACL(ctx, admin.ACL{Quotas: []admin.Quota{{Principal: bad}}}, 0, true)
+			calls["set permissions"] = a.SetACL(ctx, admin.ACL{Quotas: []admin.Quota{{Principal: bad}}}, 0, true)
 			_, calls["revoke"] = a.Revoke(ctx, bad, 1)
 			_, calls["add member"] = a.AddMember(ctx, bad, "n1:1")
 			_, calls["history"] = a.History(ctx, admin.HistoryQuery{Principal: bad})

@@ -24,7 +24,7 @@ type Client struct {
 // New is Open for a caller that brings its own network, clocks and randomness, such as a test or the simulator. It
 // opens no socket and no file.
 //
-// New returns when a node has answered, or at once with Config.InBackground. It does not retry if every node refuses
+// New returns when a node has answered, or at once with Config.InBackground. It does not retry if every node rejects
 // this client. It returns the same errors as Open.
 func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	if err := errors.Join(cfg.Validate(), deps.validate()); err != nil {
@@ -89,7 +89,7 @@ func (c *Client) Close() error {
 func (c *Client) Home() *Cluster { return c.home }
 
 // NewOwner returns an owner that nothing else uses, for WithOwner. Give it to Acquire or Do to repeat a
-// request that was refused with ReasonDeadlock: the owner keeps its age, and eventually succeeds.
+// request that was rejected with ReasonDeadlock: the owner keeps its age, and eventually succeeds.
 func (c *Client) NewOwner() OwnerID { return c.home.newOwner() }
 
 // Federated reports whether a node has said that the cluster belongs to a federation, in which each path has one of several clusters.
@@ -114,7 +114,7 @@ func (c *Client) For(ctx context.Context, path string) (*Cluster, error) {
 	return owner, nil
 }
 
-// checkServes asks the cluster for its table, and returns the refusal that a read of the path would get.
+// checkServes asks the cluster for its table, and returns the rejection that a read of the path would get.
 func (c *Cluster) checkServes(ctx context.Context, path string) error {
 	table, err := c.readTable(ctx)
 	switch {

@@ -24,18 +24,18 @@ func TestOneNodeReportsTheClusterWithinHalfASecond(t *testing.T) {
 			c.Sleep(3 * time.Second)
 			began := mono.Now()
 			var tabs sync.WaitGroup
-			var answers [10]admin.Cluster
-			for i := range answers {
+			var responses [10]admin.Cluster
+			for i := range responses {
 				tabs.Go(func() {
 					var err error
-					answers[i], err = admin.New(one).Cluster(t.Context())
+					responses[i], err = admin.New(one).Cluster(t.Context())
 					assert.NoError(t, err)
 				})
 			}
 			tabs.Wait()
 			assert.Less(t, mono.Since(began), 600*time.Millisecond)
-			require.Len(t, answers[0].Nodes, 3)
-			return answers[0]
+			require.Len(t, responses[0].Nodes, 3)
+			return responses[0]
 		}
 		state := ask()
 		assert.Equal(t, leader, state.Leader)

@@ -37,7 +37,7 @@ type Config struct {
 	// Open sets it to the host name.
 	Host string
 	// InBackground lets New return at once, even while no node answers. The client connects in the background, and
-	// requests wait for that as they wait for an answer. Problems with the cluster or the certificate then surface in the
+	// requests wait for that as they wait for a response. Problems with the cluster or the certificate then surface in the
 	// first request.
 	InBackground bool
 	// Connections is the number of connections that the sessions are spread over, 1 to
@@ -50,13 +50,13 @@ type Config struct {
 	// request. A request that waits in a lock's queue has been answered, so this timeout does not
 	// apply to it.
 	RequestTimeout time.Duration
-	// SilenceTimeout is how long a node that still runs may leave requests unanswered before the
+	// ResponseTimeout is how long a node that still runs may leave requests unanswered before the
 	// client tries another node. It must be positive. Nodes report a missing quorum within 750 ms,
 	// so one second of silence means that a node is stuck. A dead node is noticed earlier, within
-	// about half a second, or later if it has been slow. The heartbeat interval, SilenceTimeout and an election together
+	// about half a second, or later if it has been slow. The heartbeat interval, ResponseTimeout and an election together
 	// must take much less time than a new session is valid. Otherwise every failure of a leader
 	// costs its clients their locks.
-	SilenceTimeout time.Duration
+	ResponseTimeout time.Duration
 	// BreakerTimeout is how long the service must have left all requests unserved before the circuit breaker opens; see
 	// ReasonCircuitOpen. It should be longer than an election. 0 means that there is no breaker.
 	BreakerTimeout time.Duration
@@ -71,14 +71,14 @@ type Config struct {
 // DefaultConfig returns the default configuration for a cluster with nodes at the endpoints.
 func DefaultConfig(endpoints ...string) Config {
 	return Config{
-		Endpoints:      endpoints,
-		Connections:    1,
-		DialTimeout:    3 * time.Second,
-		RequestTimeout: 10 * time.Second,
-		SilenceTimeout: time.Second,
-		BreakerTimeout: 3 * time.Second,
-		BackoffMin:     20 * time.Millisecond,
-		BackoffMax:     2 * time.Second,
+		Endpoints:       endpoints,
+		Connections:     1,
+		DialTimeout:     3 * time.Second,
+		RequestTimeout:  10 * time.Second,
+		ResponseTimeout: time.Second,
+		BreakerTimeout:  3 * time.Second,
+		BackoffMin:      20 * time.Millisecond,
+		BackoffMax:      2 * time.Second,
 	}
 }
 
@@ -88,46 +88,46 @@ const opOpen = "open"
 // Validate returns an error that lists everything wrong with the configuration.
 func (c Config) Validate() error {
 	var errs []error
-	refuse := func(format string, args ...any) {
+	reject := func(format string, args ...any) {
 		errs = append(errs, invalid(opOpen, format, args...))
 	}
 	if len(c.Endpoints) == 0 {
-		refuse("Endpoints is empty: specify at least one node of the cluster")
+		reject("Endpoints is empty: specify at least one node of the cluster")
 	}
 	for i, e := range c.Endpoints {
 		if e == "" {
-			refuse("Endpoints[%d] is empty", i)
+			reject("Endpoints[%d] is empty", i)
 		}
 	}
 	if len(c.Agent) > maxAgent {
-		refuse("Agent has %d bytes, at most %d are allowed", len(c.Agent), maxAgent)
+		reject("Agent has %d bytes, at most %d are allowed", len(c.Agent), maxAgent)
 	}
 	if len(c.Host) > maxHost {
-		refuse("Host has %d bytes, at most %d are allowed", len(c.Host), maxHost)
+		reject("Host has %d bytes, at most %d are allowed", len(c.Host), maxHost)
 	}
 	if wrong := cmp.Or(checkString("Agent", c.Agent), checkString("Host", c.Host)); wrong != "" {
-		refuse("%s", wrong)
+		reject("%s", wrong)
 	}
 	if wrong := checkString("Cluster", c.Cluster); wrong != "" {
-		refuse("%s", wrong)
+		reject("%s", wrong)
 	}
 	if c.Connections < 1 || c.Connections > MaxConnections {
-		refuse("Connections is %d: want 1 to %d", c.Connections, MaxConnections)
+		reject("Connections is %d: want 1 to %d", c.Connections, MaxConnections)
 	}
 	if c.DialTimeout <= 0 {
-		refuse("DialTimeout must be positive, got %v", c.DialTimeout)
+		reject("DialTimeout must be positive, got %v", c.DialTimeout)
 	}
 	if c.RequestTimeout < 0 {
-		refuse("RequestTimeout must not be negative, got %v", c.RequestTimeout)
+		reject("RequestTimeout must not be negative, got %v", c.RequestTimeout)
 	}
 	if c.BreakerTimeout < 0 {
-		refuse("BreakerTimeout must not be negative, got %v", c.BreakerTimeout)
+		reject("BreakerTimeout must not be negative, got %v", c.BreakerTimeout)
 	}
-	if c.SilenceTimeout <= 0 {
-		refuse("SilenceTimeout must be positive, got %v", c.SilenceTimeout)
+	if c.ResponseTimeout <= 0 {
+		reject("ResponseTimeout must be positive, got %v", c.ResponseTimeout)
 	}
 	if c.BackoffMin <= 0 || c.BackoffMax < c.BackoffMin {
-		refuse("BackoffMin %v and BackoffMax %v: need 0 < BackoffMin <= BackoffMax", c.BackoffMin, c.BackoffMax)
+		reject("BackoffMin %v and BackoffMax %v: need 0 < BackoffMin <= BackoffMax", c.BackoffMin, c.BackoffMax)
 	}
 	return errors.Join(errs...)
 }

@@ -150,14 +150,14 @@ func (l *link) dial(ctx context.Context, address string, ignoreEpoch bool) (*con
 	return c, nil
 }
 
-// dialError marks refusals that a retry cannot change. For a host name it keeps the network's error, which says how the
+// dialError marks rejections that a retry cannot change. For a host name it keeps the network's error, which says how the
 // name was resolved.
 func dialError(address string, err error) error {
 	if _, is := netip.ParseAddrPort(address); is == nil &&
 		(errors.Is(err, context.DeadlineExceeded) || errors.Is(err, transport.ErrUnreachable)) {
 		return &silentError{address, err}
 	}
-	if errors.Is(err, transport.ErrRefused) {
+	if errors.Is(err, transport.ErrRejected) {
 		return &Error{Err: ErrNotPermitted, Detail: "this client and the node do not accept each other", Cause: err}
 	}
 	return err
@@ -225,7 +225,7 @@ func (c *conn) readOps() {
 			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
 			return
 		}
-		if f.GetRefusal().GetFederated() { // the cluster may have been divided since the Welcome
+		if f.GetRejection().GetFederated() { // the cluster may have been divided since the Welcome
 			c.link.cluster.federated.Store(true)
 		}
 		if c.link.feed(c, f) {
@@ -258,10 +258,10 @@ func (l *link) observeRequestLocked(c *call, n *conn) {
 	o.Request(clienthooks.Sending{Call: c.name, Attempt: c.attempts + 1, Node: n.node(), Frame: &c.frame})
 }
 
-// observeAnswer reports an answer that arrived on n.
-func (l *link) observeAnswer(c *call, n *conn, f *lockstepv1.NodeFrame) {
+// observeResponse reports a response that arrived on n.
+func (l *link) observeResponse(c *call, n *conn, f *lockstepv1.NodeFrame) {
 	if o := l.cluster.deps.Observer; o != nil {
-		o.Answer(clienthooks.Sending{Call: c.name, Attempt: c.attempts, Node: n.node(), Frame: &c.frame}, f)
+		o.Response(clienthooks.Sending{Call: c.name, Attempt: c.attempts, Node: n.node(), Frame: &c.frame}, f)
 	}
 }
 

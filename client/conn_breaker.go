@@ -23,8 +23,8 @@ type breaker struct {
 	open atomic.Pointer[Error]
 }
 
-// refuse returns an error if the breaker is open, and the caller's wait or context has a limit.
-func (b *breaker) refuse(ctx context.Context, op, path string, wait time.Duration) error {
+// reject returns an error if the breaker is open, and the caller's wait or context has a limit.
+func (b *breaker) reject(ctx context.Context, op, path string, wait time.Duration) error {
 	open := b.open.Load()
 	if open == nil {
 		return nil
@@ -35,10 +35,10 @@ func (b *breaker) refuse(ctx context.Context, op, path string, wait time.Duratio
 	return withOp(op, path, open)
 }
 
-// refuseInOutage is refuse for an acquire whose link is not known yet.
-func (c *Cluster) refuseInOutage(ctx context.Context, path string, wait time.Duration) error {
+// rejectInOutage is reject for an acquire whose link is not known yet.
+func (c *Cluster) rejectInOutage(ctx context.Context, path string, wait time.Duration) error {
 	for _, l := range c.links {
-		if err := l.breaker.refuse(ctx, "acquire", path, wait); err != nil {
+		if err := l.breaker.reject(ctx, "acquire", path, wait); err != nil {
 			return err
 		}
 	}
@@ -95,13 +95,13 @@ func newBreakerProbe() *breakerProbe {
 	return p
 }
 
-// answered implements handler. Like any answer of a leader, this one has closed the breaker on its way.
-func (*breakerProbe) answered(*call, *lockstepv1.NodeFrame, error) {}
+// responded implements handler. Like any answer of a leader, this one has closed the breaker on its way.
+func (*breakerProbe) responded(*call, *lockstepv1.NodeFrame, error) {}
 
 // overdue implements handler.
 func (*breakerProbe) overdue(*call) bool { return false }
 
-// showsService reports whether an answer to the call is no sign of an outage. A principal beyond its quota is not in one.
+// showsService reports whether a response to the call is no sign of an outage. A principal beyond its quota is not in one.
 func (c *call) showsService(p *lockstepv1.Problem) bool {
 	if p == nil {
 		return c.needsLeader() && c.frame.GetBindSession() == nil // a leader binds without a quorum

@@ -11,18 +11,18 @@ import (
 	"lockstep/internal/probe"
 )
 
-// handler receives the answer to a call. The link calls it without holding a lock, from goroutines
+// handler receives the response to a call. The link calls it without holding a lock, from goroutines
 // that must not block.
 type handler interface {
-	// answered delivers the answer, or the error that ends the call permanently. It is called at most
+	// responded delivers the response, or the error that ends the call permanently. It is called at most
 	// once.
-	answered(c *call, f *lockstepv1.NodeFrame, err error)
+	responded(c *call, f *lockstepv1.NodeFrame, err error)
 	// overdue is called when the call was not answered by its deadline. If it returns true the call
 	// is dropped, otherwise it continues until it is answered.
 	overdue(c *call) (drop bool)
 }
 
-// call is one request until its answer arrives, over as many connections as necessary.
+// call is one request until its response arrives, over as many connections as necessary.
 type call struct {
 	frame   lockstepv1.ClientFrame
 	handler handler
@@ -45,7 +45,7 @@ type callState struct {
 	// conn is the connection that the call is in flight on. It is nil while the call waits to be
 	// sent.
 	conn *conn
-	// via is the connection that the answer arrived on.
+	// via is the connection that the response arrived on.
 	via *conn
 	// first is when the call was first sent, if it is timed. stamp is the observer's time then.
 	first validity.Reading
@@ -56,7 +56,7 @@ type callState struct {
 	attempts uint32
 	// uncertain is set if an earlier sending may have taken effect.
 	uncertain bool
-	// heard is set when an answer has arrived. The handler may not have received it yet.
+	// heard is set when a response has arrived. The handler may not have received it yet.
 	heard bool
 	// settled is set when the call was answered, failed or dropped.
 	settled   bool
@@ -69,7 +69,7 @@ type callState struct {
 	problem error
 }
 
-// outcome reports whether the request may have taken effect without an answer, and why there is no
+// outcome reports whether the request may have taken effect without a response, and why there is no
 // answer.
 func (c *call) outcome() (uncertain bool, why error) {
 	c.link.mu.Lock()
@@ -100,7 +100,7 @@ func (c *call) needsLeader() bool {
 // wireID returns the request's ID on the stream that it is in flight on.
 func (c *call) wireID() uint64 { return c.frame.GetId() }
 
-// result is an answer for a waiting goroutine.
+// result is a response for a waiting goroutine.
 type result struct {
 	frame *lockstepv1.NodeFrame
 	err   error
@@ -123,7 +123,7 @@ func newQuery(op, path string) *query {
 	return q
 }
 
-func (q *query) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
+func (q *query) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
 	select {
 	case q.done <- result{frame: f, err: err}:
 	default: // overdue at the same moment
@@ -176,24 +176,24 @@ func (l *link) take(n *conn, id uint64) *call {
 	return c
 }
 
-// errAwaitingState is why a request is undecided although its answer has arrived.
+// errAwaitingState is why a request is undecided although its response has arrived.
 var errAwaitingState = errors.New("the node has answered, but has not sent the state of the session yet")
 
-// dispatch delivers an answer to its handler, or sends the call again.
+// dispatch delivers a response to its handler, or sends the call again.
 func (l *link) dispatch(c *call, n *conn, f *lockstepv1.NodeFrame) {
 	if positionOf(f) != nil {
 		// The session waits for its state, which will have this answer.
 		l.again(c, nil, errAwaitingState, true /* uncertain */)
 		return
 	}
-	l.observeAnswer(c, n, f)
+	l.observeResponse(c, n, f)
 	p := f.GetProblem()
 	if c.showsService(p) {
 		l.noteServed()
 	}
 	if p == nil {
 		if l.settle(c) {
-			c.handler.answered(c, f, nil)
+			c.handler.responded(c, f, nil)
 		}
 		return
 	}
@@ -206,7 +206,7 @@ func (l *link) dispatch(c *call, n *conn, f *lockstepv1.NodeFrame) {
 		l.again(c, p, err, true /* uncertain */)
 	case actionFail:
 		if l.settle(c) {
-			c.handler.answered(c, nil, err)
+			c.handler.responded(c, nil, err)
 		}
 	case actionEndSession:
 		if s := c.session; s != nil {
@@ -271,7 +271,7 @@ func (l *link) giveUp(c *call) (harmless bool) {
 	return harmless
 }
 
-// discard drops the call: nobody needs its answer any more.
+// discard drops the call: nobody needs its response any more.
 func (l *link) discard(c *call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

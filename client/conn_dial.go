@@ -24,7 +24,7 @@ const (
 // dialRound is a round of dialling in which no node accepted this client.
 type dialRound struct {
 	err error
-	// fatal is set if every node answered and refused for a permanent reason.
+	// fatal is set if every node answered and rejected for a permanent reason.
 	fatal bool
 }
 
@@ -192,7 +192,7 @@ func (l *link) reach(n *conn, g searchGoal) *conn {
 	return better
 }
 
-// drain waits for the answers to the heartbeats that have been sent on n, which a move would lose. On a slow network, sessions
+// drain waits for the responses to the heartbeats that have been sent on n, which a move would lose. On a slow network, sessions
 // would then be in jeopardy although nothing has failed.
 func (l *link) drain(n *conn) {
 	const pollInterval, drainTimeout = 10 * time.Millisecond, time.Second

@@ -26,7 +26,7 @@ var errIdleEpoch = errors.New("no cluster is serving in the node's epoch yet")
 // errEmptyNode is returned by noteWelcome for a node of no cluster, if the client has known one.
 var errEmptyNode = errors.New("has no data of the cluster, because its disk is new or wiped: see `lockstep status`")
 
-// noteWelcome stores what a node's Welcome says, or refuses the node. A newer epoch ends every
+// noteWelcome stores what a node's Welcome says, or rejects the node. A newer epoch ends every
 // session of older epochs. A node with an older epoch has missed a restore and must not be used.
 //
 // Anybody can restore a backup on a node, and the node then claims a newer epoch. The client accepts it
@@ -140,17 +140,17 @@ func (c *Cluster) endEpochsBefore(epoch uint64) {
 // watches. A node may learn late that a certificate is accepted again.
 const rejectionTimeout = 2 * time.Second
 
-// refusal returns the error with which a node rejected this client, or nil. majority reports whether most nodes did: a
+// rejection returns the error with which a node rejected this client, or nil. majority reports whether most nodes did: a
 // single one may have a wrong clock.
-func (e *roundError) refusal() (majority bool, why error) {
-	refused := 0
+func (e *roundError) rejection() (majority bool, why error) {
+	rejected := 0
 	for _, err := range e.errs {
 		if errors.Is(err, ErrNotPermitted) {
 			why = cmp.Or(why, err)
-			refused++
+			rejected++
 		}
 	}
-	return 2*refused > len(e.errs), why
+	return 2*rejected > len(e.errs), why
 }
 
 // noteRoundLocked records whether the nodes reject this client. why is the error of a round of dialling, or nil if it
@@ -159,13 +159,13 @@ func (l *link) noteRoundLocked(why error) {
 	var all *roundError
 	l.rejected = nil
 	if errors.As(why, &all) {
-		if majority, refusal := all.refusal(); majority {
+		if majority, rejection := all.rejection(); majority {
 			now := l.cluster.mono().Now()
 			if l.rejectedSince.IsZero() {
 				l.rejectedSince = now
 			}
 			if now.Sub(l.rejectedSince) >= rejectionTimeout {
-				l.rejected = refusal
+				l.rejected = rejection
 			}
 			return
 		}
@@ -173,15 +173,15 @@ func (l *link) noteRoundLocked(why error) {
 	l.rejectedSince = time.Time{}
 }
 
-// refusal returns the error with which a node rejected this client, or nil.
-func (l *link) refusal() error {
+// rejection returns the error with which a node rejected this client, or nil.
+func (l *link) rejection() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all *roundError
 	if l.rejected != nil || l.conn != nil || !errors.As(l.why, &all) {
 		return l.rejected
 	}
-	_, why := all.refusal()
+	_, why := all.rejection()
 	return why
 }
 

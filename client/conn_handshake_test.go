@@ -12,7 +12,7 @@ import (
 )
 
 // A second cluster with the same name must not be mistaken for the client's cluster.
-func TestAnotherClusterOfTheSameNameIsRefused(t *testing.T) {
+func TestAnotherClusterOfTheSameNameIsRejected(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		c := s.connect(t, "c") // the node has no cluster ID yet
@@ -23,7 +23,7 @@ func TestAnotherClusterOfTheSameNameIsRefused(t *testing.T) {
 		_, err = backend.Of(c).Status(t.Context(), "n1:1")
 		require.ErrorIs(t, err, ReasonWrongCluster)
 		assert.ErrorContains(t, err, "its ID is second, but this client expects first")
-		s.with(func() { assert.Equal(t, "first", s.hello.GetClusterId(), "nodes can refuse the client, too") })
+		s.with(func() { assert.Equal(t, "first", s.hello.GetClusterId(), "nodes can reject the client, too") })
 
 		s.net.CutConnections("c", "n1")
 		_, err = c.NewSession(t.Context())
@@ -50,7 +50,7 @@ func TestRestoredClusterMayHaveAnotherID(t *testing.T) {
 
 // An operator may restore a backup on a node by mistake while the cluster runs. The node claims a newer epoch, and
 // serves nobody.
-func TestEpochInWhichNobodyServesIsRefused(t *testing.T) {
+func TestEpochInWhichNobodyServesIsRejected(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		restored := func(epoch uint64, leader string) {
@@ -89,7 +89,7 @@ func TestClientKeepsTheMembersThatItKnows(t *testing.T) {
 	})
 }
 
-// The node that refuses a client because of its old epoch is the first one from which the client learns the new
+// The node that rejects a client because of its old epoch is the first one from which the client learns the new
 // cluster's ID.
 func TestClientLearnsTheIDOfARestoredCluster(t *testing.T) {
 	run(t, func(t *testing.T) {
@@ -107,21 +107,21 @@ func TestClientLearnsTheIDOfARestoredCluster(t *testing.T) {
 
 // A node with a wrong clock considers every certificate expired.
 func TestASingleNodeBarsNobody(t *testing.T) {
-	refused, dead := &Error{Err: ErrNotPermitted, Detail: "expired"}, errors.New("no answer")
+	rejected, dead := &Error{Err: ErrNotPermitted, Detail: "expired"}, errors.New("no answer")
 	for _, c := range []struct {
 		name string
 		errs []error
 		most bool
 	}{
-		{"one of three, while the others are down", []error{dead, refused, dead}, false},
-		{"two of three", []error{dead, refused, refused}, true},
-		{"one of two", []error{refused, dead}, false},
-		{"the only one", []error{refused}, true},
+		{"one of three, while the others are down", []error{dead, rejected, dead}, false},
+		{"two of three", []error{dead, rejected, rejected}, true},
+		{"one of two", []error{rejected, dead}, false},
+		{"the only one", []error{rejected}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			most, why := (&roundError{errs: c.errs}).refusal()
+			most, why := (&roundError{errs: c.errs}).rejection()
 			assert.Equal(t, c.most, most)
-			assert.Equal(t, refused, why)
+			assert.Equal(t, rejected, why)
 		})
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// pingAfter is how long a node that owes an answer may be silent before the client pings it.
+	// pingAfter is how long a node that owes a response may be silent before the client pings it.
 	pingAfter = 100 * time.Millisecond
 	// waitingPingAfter applies instead while a session waits for a lock, because the grant may take any time.
 	waitingPingAfter = 500 * time.Millisecond
@@ -53,7 +53,7 @@ type failureDetector struct {
 	pingAge time.Duration
 	// pingID is the ID of the ping on the heartbeat stream. It is set in detectorPingSent only.
 	pingID uint64
-	// owed is the part of silence and pingAge during which the node owed an answer. The next frame makes it a sample for lag.
+	// owed is the part of silence and pingAge during which the node owed a response. The next frame makes it a sample for lag.
 	owed time.Duration
 
 	// roundTrip is how long the node took to send its Welcome. After a false alarm it is at least pingTimeout, because the
@@ -89,9 +89,9 @@ func (d *failureDetector) tick(last sweepMode, owes bool, maxSilence time.Durati
 	if owes && last == sweepBusy {
 		d.owed += elapsed
 	}
-	answerLate := owes && d.silence >= pingAfter+2*d.lag
+	responseLate := owes && d.silence >= pingAfter+2*d.lag
 	silentTooLong := maxSilence > 0 && d.silence >= maxSilence
-	if !answerLate && !silentTooLong {
+	if !responseLate && !silentTooLong {
 		return false
 	}
 	d.state = detectorPingDue
@@ -181,9 +181,9 @@ func (c *conn) pong(id uint64) bool {
 type sweepMode uint8
 
 const (
-	// sweepIdle: the node owes no answer.
+	// sweepIdle: the node owes no response.
 	sweepIdle sweepMode = iota + 1
-	// sweepBusy: the node owes an answer.
+	// sweepBusy: the node owes a response.
 	sweepBusy
 )
 
@@ -195,7 +195,7 @@ func (m sweepMode) interval() time.Duration {
 }
 
 // sweepLoop checks all deadlines periodically, so that requests need no timers of their own. It checks more often
-// while the node owes an answer, because the node may be dead.
+// while the node owes a response, because the node may be dead.
 func (l *link) sweepLoop() {
 	mode := sweepIdle
 	timer := l.cluster.mono().NewTimer(mode.interval())
@@ -291,12 +291,12 @@ func (l *link) sweep(last sweepMode) sweepMode {
 	return next
 }
 
-// silent reports whether the node has sent nothing for the SilenceTimeout although it owes an
+// silent reports whether the node has sent nothing for the ResponseTimeout although it owes an
 // answer.
 func (l *link) silent(n *conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	since := l.cluster.mono().Now().Add(-l.cluster.cfg.SilenceTimeout)
+	since := l.cluster.mono().Now().Add(-l.cluster.cfg.ResponseTimeout)
 	if n.heard.After(since) || n.beats == nil {
 		return false
 	}
@@ -325,7 +325,7 @@ func (l *link) queryLeader(n *conn) {
 	l.submit(&q.call)
 }
 
-func (q *leaderQuery) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
+func (q *leaderQuery) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
 	if err != nil {
 		return
 	}

@@ -15,8 +15,8 @@ import (
 // Pings and searches of thousands of clients once made an overloaded leader so slow that all sessions expired.
 func TestBusyNodeGetsLongerTimeoutsForAWhile(t *testing.T) {
 	l, n := new(link), &conn{beats: newBeats(), pending: map[uint64]*call{1: {}}}
-	// answerAfter returns when the client has pinged the node, and when it has taken it for dead. 0 is never.
-	answerAfter := func(d time.Duration) (pinged, died time.Duration) {
+	// responseAfter returns when the client has pinged the node, and when it has taken it for dead. 0 is never.
+	responseAfter := func(d time.Duration) (pinged, died time.Duration) {
 		defer n.detector.heard()
 		for at := time.Duration(0); at < d; at += busySweepInterval {
 			if dead, _ := l.checkNode(n, sweepBusy, 0); dead && died == 0 {
@@ -29,17 +29,17 @@ func TestBusyNodeGetsLongerTimeoutsForAWhile(t *testing.T) {
 		return pinged, died
 	}
 	for range 2 {
-		pinged, died := answerAfter(time.Minute)
+		pinged, died := responseAfter(time.Minute)
 		assert.Equal(t, []time.Duration{pingAfter, pingAfter + pingTimeout}, []time.Duration{pinged, died})
-		pinged, _ = answerAfter(600 * time.Millisecond)
+		pinged, _ = responseAfter(600 * time.Millisecond)
 		assert.Zero(t, pinged)
-		_, died = answerAfter(time.Minute)
+		_, died = responseAfter(time.Minute)
 		assert.Equal(t, pingAfter+pingTimeout+4*maxLag, died)
 		for range 12 {
-			answerAfter(0)
+			responseAfter(0)
 		}
 	}
-	answerAfter(time.Minute)
+	responseAfter(time.Minute)
 	clear(n.pending)
 	for range 4 * maxLag / busySweepInterval {
 		l.checkNode(n, sweepBusy, 0)

@@ -16,7 +16,7 @@ import (
 )
 
 // link is a logical connection: it uses one connection at a time and replaces it when it fails. It
-// owns each call from submit until the answer. Calls that a lost connection leaves unanswered are
+// owns each call from submit until the response. Calls that a lost connection leaves unanswered are
 // sent again on the next one.
 //
 // Lock order: Session.mu before link.mu before Cluster.mu.
@@ -43,7 +43,7 @@ type link struct {
 	closed  bool
 	// why is the reason for having no connection.
 	why error
-	// rejected is why most nodes have refused this client for a while, or nil. rejectedSince is when they began.
+	// rejected is why most nodes have rejected this client for a while, or nil. rejectedSince is when they began.
 	rejected      error
 	rejectedSince time.Time
 	retryAt       time.Time
@@ -206,7 +206,7 @@ func (l *link) submit(c *call) {
 	}
 	if l.closed {
 		c.settled = true
-		go c.handler.answered(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
+		go c.handler.responded(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
 		return
 	}
 	if !l.failOrphanLocked(c) && !l.sendLocked(c) {
@@ -225,7 +225,7 @@ func (l *link) failOrphanLocked(c *call) bool {
 		s.mu.Lock()
 		why := s.cause
 		s.mu.Unlock()
-		c.handler.answered(c, nil, why)
+		c.handler.responded(c, nil, why)
 	}()
 	return true
 }
@@ -331,7 +331,7 @@ func (l *link) close() []*Session {
 	sessions := slices.Collect(maps.Values(l.sessions))
 	l.mu.Unlock()
 	for _, c := range orphans {
-		c.handler.answered(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
+		c.handler.responded(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	}
 	l.watches.close()
 	return sessions

@@ -138,7 +138,7 @@ func TestNodeThatKnowsNoLeaderIsLeft(t *testing.T) {
 	})
 }
 
-// n1 and the client are cut off from the leader n3. n1 still relays to the old leader n2, whose refusals name n3. Only n2 can help.
+// n1 and the client are cut off from the leader n3. n1 still relays to the old leader n2, whose rejections name n3. Only n2 can help.
 func TestNodeThatNamesAnUnreachableLeaderIsLeft(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1", "n2", "n3")
@@ -279,7 +279,7 @@ func TestConfigIsValidated(t *testing.T) {
 		"many connections":     func(c *Config) { c.Connections = MaxConnections + 1 },
 		"no dial timeout":      func(c *Config) { c.DialTimeout = 0 },
 		"negative timeout":     func(c *Config) { c.RequestTimeout = -1 },
-		"no silence timeout":   func(c *Config) { c.SilenceTimeout = 0 },
+		"no silence timeout":   func(c *Config) { c.ResponseTimeout = 0 },
 		"back-off upside down": func(c *Config) { c.BackoffMax = c.BackoffMin - 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -397,7 +397,7 @@ func TestStatusOfOneNode(t *testing.T) {
 	})
 }
 
-// busyNetwork refuses the first connections, as a node does that accepts too many.
+// busyNetwork rejects the first connections, as a node does that accepts too many.
 type busyNetwork struct {
 	transport.Network
 	busy int

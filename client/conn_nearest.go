@@ -78,7 +78,7 @@ func nearestOf(found []measuredNode, current string) *conn {
 	return best
 }
 
-// measureNodes measures all candidates at once, and those that their answers name. It gives up on the rest once they are much slower than
+// measureNodes measures all candidates at once, and those that their responses name. It gives up on the rest once they are much slower than
 // a node that knows a leader.
 func (l *link) measureNodes(ctx context.Context, avoid string) (found []measuredNode, errs []error) {
 	ctx, cancel := l.cluster.withTimeout(ctx, 2*l.cluster.cfg.DialTimeout)

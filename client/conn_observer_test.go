@@ -42,7 +42,7 @@ func (n *notebook) Request(s clienthooks.Sending) {
 	n.requests[clienthooks.Sending{Call: s.Call, Attempt: s.Attempt}] = true
 }
 
-func (n *notebook) Answer(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
+func (n *notebook) Response(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lines = append(n.lines, fmt.Sprintf("%d.%d from %s: %T to %T", s.Call, s.Attempt, s.Node, f.GetBody(), s.Frame.GetBody()))
@@ -107,7 +107,7 @@ func TestObserverIsToldOfEachSendingAndItsAnswer(t *testing.T) {
 			"3.1 from n1: *lockstepv1.NodeFrame_Validated to *lockstepv1.ClientFrame_Validate",
 		}, n.taken())
 
-		// A request whose answer was lost is sent again as the same call.
+		// A request whose response was lost is sent again as the same call.
 		s.with(func() {
 			s.swallow = func(*lockstepv1.NodeFrame) bool { s.swallow = nil; return true }
 		})
@@ -176,15 +176,15 @@ func TestObserverIsToldOfSessionStates(t *testing.T) {
 	})
 }
 
-// interrupter ends a context while the answer that an outcome is unknown is between the network and its handler, and
-// delays the answer.
+// interrupter ends a context while the response that an outcome is unknown is between the network and its handler, and
+// delays the response.
 type interrupter struct {
 	*notebook
 	end context.CancelFunc
 }
 
-func (i *interrupter) Answer(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
-	i.notebook.Answer(s, f)
+func (i *interrupter) Response(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
+	i.notebook.Response(s, f)
 	if f.GetProblem() != nil && i.end != nil {
 		i.end()
 		i.end = nil
@@ -192,7 +192,7 @@ func (i *interrupter) Answer(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
 	}
 }
 
-// TestAnswerThatArrivesWhileItIsGivenUp covers an answer that the client has read from the network
+// TestAnswerThatArrivesWhileItIsGivenUp covers a response that the client has read from the network
 // but not yet delivered to its acquire. The client must not claim that the request had no effect,
 // and must not reuse its sequence.
 func TestAnswerThatArrivesWhileItIsGivenUp(t *testing.T) {
@@ -226,7 +226,7 @@ func TestAnswerThatArrivesWhileItIsGivenUp(t *testing.T) {
 		}
 		g := acquired(t, session.Lock("/b"))
 		assert.Equal(t, "/b", g.Path())
-		s.net.CutConnections("c", "n1") // the state has the answer
+		s.net.CutConnections("c", "n1") // the state has the response
 		pass(5 * time.Second)
 		assert.Zero(t, s.holders("/a"), "what was given up is given back")
 		assert.Equal(t, 1, s.holders("/b"))

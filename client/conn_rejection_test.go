@@ -78,7 +78,7 @@ func TestHolderLearnsThatItsCertificateIsRevoked(t *testing.T) {
 		require.NoError(t, err)
 		grant, err := session.Lock("/deploy").Acquire(t.Context())
 		require.NoError(t, err)
-		require.NoError(t, session.Refusal())
+		require.NoError(t, session.Rejection())
 
 		revoked := admin.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Hour)}
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Revoked: []admin.RevokedCertificate{revoked}}, 0, false))
@@ -88,6 +88,6 @@ func TestHolderLearnsThatItsCertificateIsRevoked(t *testing.T) {
 		require.ErrorIs(t, lost, client.ErrLost)
 		require.ErrorIs(t, lost, client.ErrNotPermitted)
 		assert.ErrorContains(t, lost, "are revoked: ask an operator for a new one")
-		assert.ErrorContains(t, session.Refusal(), "are revoked")
+		assert.ErrorContains(t, session.Rejection(), "are revoked")
 	})
 }

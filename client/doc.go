@@ -29,7 +29,7 @@
 //   - A [Lease] holds locks without a session, for whoever knows its secret. [Client.AcquireLease] returns one.
 //   - [Client.ListLocks] and [Client.Watch] show who holds locks. Package [lockstep/client/inspect] explains why requests wait.
 //   - The packages election, semaphore, rwlock and barrier, below this one, are recipes built on locks.
-//   - Package [lockstep/client/admin] is for operators: members, rights, backups and the audit log.
+//   - Package [lockstep/client/admin] is for operators: members, permissions, backups and the audit log.
 //   - If the paths are divided among several clusters, the client finds them by itself. Only explicit sessions need [Client.For].
 //
 // # Validity
@@ -57,7 +57,7 @@
 //   - [ErrSessionExpired]: the session has ended, and its locks with it.
 //   - [ErrOutcomeUnknown]: the request may have taken effect.
 //   - [ErrUnavailable]: the service did not answer, or has reached a limit.
-//   - [ErrNotPermitted]: the client lacks a right.
+//   - [ErrNotPermitted]: the client lacks a permission.
 //   - [ErrInvalid]: the request is wrong, and a retry does not help.
 //
 // Many also match a more precise [Reason]. errors.As finds the details in an [*Error].

@@ -31,7 +31,7 @@ var (
 	// reached a limit. The request had no effect unless the error is also ErrOutcomeUnknown. Try
 	// again later.
 	ErrUnavailable = errors.New("lockstep: the service is not available")
-	// ErrNotPermitted means that the client's certificate, its rights or the session's secret do not
+	// ErrNotPermitted means that the client's certificate, its permissions or the session's secret do not
 	// allow the request.
 	ErrNotPermitted = errors.New("lockstep: not permitted")
 	// ErrInvalid means that the service does not accept the request as it is. Repeating it does not
@@ -55,7 +55,7 @@ func (r Reason) Error() string {
 // Reasons that come with ErrHeld.
 const (
 	// ReasonDeadlock: the request was refused to prevent or break a deadlock. The namespace's
-	// deadlock scheme decides which request is refused:
+	// deadlock scheme decides which request is rejected:
 	//
 	//   - detect: several owners waited for each other, and this one was the youngest.
 	//   - wait-die: an older owner is in the way.
@@ -109,13 +109,13 @@ const (
 	ReasonCompacted Reason = "the requested events have been compacted"
 )
 
-// ReasonForbidden comes with ErrNotPermitted: the client's principal lacks a right. Error.Detail names
+// ReasonForbidden comes with ErrNotPermitted: the client's principal lacks a permission. Error.Detail names
 // it. Ask an operator for it.
-const ReasonForbidden Reason = "a right is missing"
+const ReasonForbidden Reason = "a permission is missing"
 
 // Reasons that come with ErrInvalid.
 const (
-	// ReasonLockout: the change of rights would leave nobody to change them again, or take that right
+	// ReasonLockout: the change of permissions would leave nobody to change them again, or take that permission
 	// from the caller.
 	ReasonLockout Reason = "the change would lock operators out"
 	// ReasonConversion: the owner already holds the lock in another mode, or asks for a lock that it
@@ -137,13 +137,13 @@ const (
 	// ReasonNamespaceInUse: the hierarchy setting cannot change while locks of the namespace are in
 	// use.
 	ReasonNamespaceInUse Reason = "the namespace is in use"
-	// ReasonMembership: the cluster refuses the change to its members.
-	ReasonMembership Reason = "the membership change was refused"
+	// ReasonMembership: the cluster rejects the change to its members.
+	ReasonMembership Reason = "the membership change was rejected"
 	// ReasonMoved: another cluster of the federation owns the path. Error.OwningCluster names it. See Client.For.
 	ReasonMoved Reason = "the path has moved"
-	// ReasonApart: the request needs locks of different clusters or slots, or would wait without a limit under a lock of
+	// ReasonCrossShard: the request needs locks of different clusters or slots, or would wait without a limit under a lock of
 	// another cluster.
-	ReasonApart Reason = "the locks cannot be taken together"
+	ReasonCrossShard Reason = "the locks cannot be taken together"
 	// ReasonSpread: the path is a spread namespace, which has no lock and no value.
 	ReasonSpread Reason = "no cluster owns the path"
 	// ReasonRoutes: the change of a federation's routes is not possible now.
@@ -273,7 +273,7 @@ func (e *Error) Unwrap() []error {
 	return all
 }
 
-// invalid returns the error for something that the client refuses itself.
+// invalid returns the error for something that the client rejects itself.
 func invalid(op, format string, args ...any) error {
 	return &Error{Op: op, Err: ErrInvalid, Detail: fmt.Sprintf(format, args...)}
 }

@@ -106,14 +106,14 @@ func withOp(op, path string, err error) error {
 	return &Error{Op: op, Path: path, Err: ErrUnavailable, Cause: err}
 }
 
-// refusals maps the service's reasons to errors.
-var refusals = map[lockstepv1.Reason]struct {
+// rejections maps the service's reasons to errors.
+var rejections = map[lockstepv1.Reason]struct {
 	err    error
 	reason Reason
 }{
 	lockstepv1.Reason_REASON_SESSION_UNKNOWN:    {ErrSessionExpired, ""},
 	lockstepv1.Reason_REASON_SESSION_EXPIRED:    {ErrSessionExpired, ""},
-	lockstepv1.Reason_REASON_NOT_YOURS:          {ErrNotPermitted, ""},
+	lockstepv1.Reason_REASON_WRONG_CREDENTIAL:   {ErrNotPermitted, ""},
 	lockstepv1.Reason_REASON_FORBIDDEN:          {ErrNotPermitted, ReasonForbidden},
 	lockstepv1.Reason_REASON_LOCKOUT:            {ErrInvalid, ReasonLockout},
 	lockstepv1.Reason_REASON_QUOTA:              {ErrUnavailable, ReasonLimit},
@@ -145,15 +145,15 @@ var refusals = map[lockstepv1.Reason]struct {
 	lockstepv1.Reason_REASON_CANCELLED:          {ErrTimeout, ""},
 	lockstepv1.Reason_REASON_MOVED:              {ErrInvalid, ReasonMoved},
 	lockstepv1.Reason_REASON_MOVING:             {ErrUnavailable, ReasonMoving},
-	lockstepv1.Reason_REASON_APART:              {ErrInvalid, ReasonApart},
+	lockstepv1.Reason_REASON_CROSS_SHARD:        {ErrInvalid, ReasonCrossShard},
 	lockstepv1.Reason_REASON_SPREAD:             {ErrInvalid, ReasonSpread},
 	lockstepv1.Reason_REASON_ROUTES:             {ErrInvalid, ReasonRoutes},
-	// The request was decided long ago, and the service has forgotten the answer.
+	// The request was decided long ago, and the service has forgotten the response.
 	lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED: {ErrOutcomeUnknown, ""},
 }
 
-// refused converts a replicated refusal to an error.
-func refused(op, path string, r *lockstepv1.Refusal) *Error {
+// rejected converts a replicated refusal to an error.
+func rejected(op, path string, r *lockstepv1.Rejection) *Error {
 	e := &Error{
 		Op: op, Path: path, Detail: r.GetDetail(), Limit: r.GetLimit(), Permission: r.GetPermission(), OwningCluster: r.GetCluster(),
 		unconfirmed: r.GetUnconfirmed(), leaseEnded: r.GetReason() == lockstepv1.Reason_REASON_LEASE_ENDED,
@@ -163,24 +163,24 @@ func refused(op, path string, r *lockstepv1.Refusal) *Error {
 		info := grantInfo(h)
 		e.Holder = &info
 	}
-	known, ok := refusals[r.GetReason()]
+	known, ok := rejections[r.GetReason()]
 	if !ok {
 		e.Err = ErrInvalid
-		e.Detail = fmt.Sprintf("refused for an unknown reason (%d): %s", r.GetReason(), r.GetDetail())
+		e.Detail = fmt.Sprintf("rejected for an unknown reason (%d): %s", r.GetReason(), r.GetDetail())
 		return e
 	}
 	e.Err, e.Reason = known.err, known.reason
 	return e
 }
 
-// sessionOver reports whether a refusal means that the session is over for this client.
-func sessionOver(r *lockstepv1.Refusal) bool {
+// sessionOver reports whether a rejection means that the session is over for this client.
+func sessionOver(r *lockstepv1.Rejection) bool {
 	reason := r.GetReason()
 	return reason == lockstepv1.Reason_REASON_SESSION_UNKNOWN || reason == lockstepv1.Reason_REASON_SESSION_EXPIRED ||
-		reason == lockstepv1.Reason_REASON_NOT_YOURS
+		reason == lockstepv1.Reason_REASON_WRONG_CREDENTIAL
 }
 
-// unexpected returns the error for an answer that does not match the request.
+// unexpected returns the error for a response that does not match the request.
 func unexpected(op, path string, f *lockstepv1.NodeFrame) *Error {
 	return &Error{Op: op, Path: path, Err: ErrInvalid, Reason: ReasonVersion, Detail: fmt.Sprintf("the node answered with %T", f.GetBody())}
 }
@@ -190,10 +190,10 @@ func notSent(ctx context.Context, op, path string, family error) *Error {
 	return &Error{Op: op, Path: path, Err: family, Detail: "the context ended before the request was sent", Cause: cause(ctx)}
 }
 
-// forbidden returns the error of a request that was waiting when its principal lost the right.
+// forbidden returns the error of a request that was waiting when its principal lost the permission.
 func forbidden(op, path string) *Error {
 	return &Error{
 		Op: op, Path: path, Err: ErrNotPermitted, Reason: ReasonForbidden,
-		Detail: fmt.Sprintf("this principal has lost the right to acquire %s while it was waiting: ask an operator for it", path),
+		Detail: fmt.Sprintf("this principal has lost the permission to acquire %s while it was waiting: ask an operator for it", path),
 	}
 }

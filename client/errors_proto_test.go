@@ -13,8 +13,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// Every refusal is a typed error, which the documentation of refusals names.
-func TestEveryRefusalIsATypedError(t *testing.T) {
+// Every rejection is a typed error, which the documentation of rejections names.
+func TestEveryRejectionIsATypedError(t *testing.T) {
 	names := map[error]string{
 		ErrSessionExpired: "ErrSessionExpired", Reason(""): "",
 		ErrNotPermitted: "ErrNotPermitted", ErrHeld: "ErrHeld",
@@ -26,17 +26,17 @@ func TestEveryRefusalIsATypedError(t *testing.T) {
 		ReasonForbidden: "ReasonForbidden", ReasonLockout: "ReasonLockout",
 		ReasonLimit: "ReasonLimit", ErrTimeout: "ErrTimeout", ErrLost: "ErrLost",
 		ErrUnavailable: "ErrUnavailable", ErrOutcomeUnknown: "ErrOutcomeUnknown",
-		ReasonMoved: "ReasonMoved", ReasonMoving: "ReasonMoving", ReasonApart: "ReasonApart", ReasonSpread: "ReasonSpread",
+		ReasonMoved: "ReasonMoved", ReasonMoving: "ReasonMoving", ReasonCrossShard: "ReasonCrossShard", ReasonSpread: "ReasonSpread",
 		ReasonRoutes: "ReasonRoutes",
 	}
-	page, err := os.ReadFile("../docs/refusals.md")
+	page, err := os.ReadFile("../docs/rejections.md")
 	require.NoError(t, err)
 	for r := lockstepv1.Reason(1); int(r) < 2*len(lockstepv1.Reason_name); r++ {
 		name, exists := lockstepv1.Reason_name[int32(r)]
 		if !exists {
 			continue
 		}
-		e := refused("try", "/a", &lockstepv1.Refusal{Reason: r, Detail: "what to do"})
+		e := rejected("try", "/a", &lockstepv1.Rejection{Reason: r, Detail: "what to do"})
 		assert.Equal(t, "what to do", e.Detail, "%s is not known", name)
 		require.Contains(t, names, e.Err, name)
 		require.ErrorIs(t, e, e.Err)

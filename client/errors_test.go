@@ -61,7 +61,7 @@ func TestErrorsNameThePackageOnce(t *testing.T) {
 		Reason(""), ReasonReleased, errReleased, &CompactedError{}, invalid("", "no such mode"),
 	}
 	for reason := range lockstepv1.Reason_name {
-		all = append(all, refused("acquire", "/a", &lockstepv1.Refusal{Reason: lockstepv1.Reason(reason)}))
+		all = append(all, rejected("acquire", "/a", &lockstepv1.Rejection{Reason: lockstepv1.Reason(reason)}))
 	}
 	for code := range lockstepv1.Code_name {
 		_, err := classify(&lockstepv1.Problem{Code: lockstepv1.Code(code)})
@@ -102,7 +102,7 @@ func TestErrorsAreOneLineAndNameSilentNodesOnce(t *testing.T) {
 	}
 }
 
-// A text that cannot be sent is refused at once, and disturbs nobody else on the connection.
+// A text that cannot be sent is rejected at once, and disturbs nobody else on the connection.
 func TestTextThatCannotBeSent(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")

@@ -97,9 +97,9 @@ func ExampleLock_TryAcquire() {
 	holder, other := session.Lock("/example/try"), session.Lock("/example/try")
 	grant, _ := holder.TryAcquire(ctx)
 	_, err := other.TryAcquire(ctx)
-	var refusal *client.Error
-	if errors.Is(err, client.ErrHeld) && errors.As(err, &refusal) {
-		fmt.Println("held with our token:", refusal.Holder.Token == grant.Token())
+	var rejection *client.Error
+	if errors.Is(err, client.ErrHeld) && errors.As(err, &rejection) {
+		fmt.Println("held with our token:", rejection.Holder.Token == grant.Token())
 	}
 
 	_, err = other.Acquire(ctx, client.WithWait(100*time.Millisecond))

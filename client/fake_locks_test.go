@@ -35,10 +35,10 @@ func (s *service) acquire(x *fakeSession, m *lockstepv1.Acquire) *lockstepv1.Nod
 	for _, h := range l.holders {
 		if h.GetSession() == id && h.GetOwner() == m.GetOwner() {
 			if h.GetRevocation() != 0 {
-				return refusal(lockstepv1.Reason_REASON_REVOKED)
+				return rejection(lockstepv1.Reason_REASON_REVOKED)
 			}
 			if h.GetMode() != m.GetMode() {
-				return refusal(lockstepv1.Reason_REASON_CONVERSION)
+				return rejection(lockstepv1.Reason_REASON_CONVERSION)
 			}
 			h.Count++
 			x.grantsAt = s.at()
@@ -50,8 +50,8 @@ func (s *service) acquire(x *fakeSession, m *lockstepv1.Acquire) *lockstepv1.Nod
 		return granted(g, l, x.grantsAt)
 	}
 	if m.GetWaitNs() == 0 {
-		f := refusal(lockstepv1.Reason_REASON_HELD)
-		f.GetRefusal().Holder = l.holders[0]
+		f := rejection(lockstepv1.Reason_REASON_HELD)
+		f.GetRejection().Holder = l.holders[0]
 		return f
 	}
 	s.lastID++
@@ -98,7 +98,7 @@ func (s *service) grant(
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.find(path, g.GetToken()) != nil {
-				s.endGrant(g, lockstepv1.EndReason_END_REASON_HOLD_ENDED)
+				s.endGrant(g, lockstepv1.EndReason_END_REASON_HOLD_EXPIRED)
 			}
 		})
 	}
@@ -172,7 +172,7 @@ func (s *service) endWait(w *fakeWaiter, reason lockstepv1.EndReason) bool {
 func (s *service) release(x *fakeSession, m *lockstepv1.Release) *lockstepv1.NodeFrame {
 	g := s.find(m.GetPath(), m.GetToken())
 	if g == nil || g.GetSession() != x.info.GetSession() || g.GetOwner() != m.GetOwner() {
-		return refusal(lockstepv1.Reason_REASON_NOT_HOLDER)
+		return rejection(lockstepv1.Reason_REASON_NOT_HOLDER)
 	}
 	g.Count--
 	if g.GetCount() == 0 {
@@ -203,7 +203,7 @@ func (s *service) cancel(x *fakeSession, target uint64) *lockstepv1.NodeFrame {
 			c.Outcome = lockstepv1.Cancelled_OUTCOME_ENDED
 		}
 	}
-	if a := x.answers[target]; a != nil {
+	if a := x.responses[target]; a != nil {
 		token = max(token, a.GetGranted().GetGrant().GetToken())
 		c.Outcome = lockstepv1.Cancelled_OUTCOME_ENDED
 	}

@@ -35,13 +35,13 @@ func (o *fakeStream) request(node string, f *lockstepv1.ClientFrame) {
 	if node == s.silent || s.intercept != nil && s.intercept(f) {
 		return
 	}
-	answer := o.decide(f)
-	answer.Id = f.GetId()
-	o.send(answer)
+	response := o.decide(f)
+	response.Id = f.GetId()
+	o.send(response)
 }
 
-func refusal(reason lockstepv1.Reason) *lockstepv1.NodeFrame {
-	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Refusal{Refusal: &lockstepv1.Refusal{Reason: reason}}}
+func rejection(reason lockstepv1.Reason) *lockstepv1.NodeFrame {
+	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Rejection{Rejection: &lockstepv1.Rejection{Reason: reason}}}
 }
 
 func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
@@ -52,7 +52,7 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	case *lockstepv1.ClientFrame_BindSession:
 		x := s.sessions[b.BindSession.GetSession()]
 		if x == nil {
-			return refusal(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
+			return rejection(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
 		}
 		o.bind(x)
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: &lockstepv1.SessionBound{
@@ -61,16 +61,16 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	case *lockstepv1.ClientFrame_GetSession:
 		x := s.sessions[b.GetSession.GetSession()]
 		if x == nil {
-			return refusal(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
+			return rejection(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
 		}
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: s.state(x)}}
 	case *lockstepv1.ClientFrame_Validate:
 		v := b.Validate
-		answer := &lockstepv1.Validated{Held: s.find(v.GetPath(), v.GetToken()) != nil}
+		response := &lockstepv1.Validated{Held: s.find(v.GetPath(), v.GetToken()) != nil}
 		if end, ok := s.lock(v.GetPath()).ends[v.GetToken()]; ok {
-			answer.HoldRemainingNs = int64(mono.Until(end))
+			response.HoldRemainingNs = int64(mono.Until(end))
 		}
-		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: answer}}
+		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: response}}
 	case *lockstepv1.ClientFrame_ListLocks:
 		return s.listLocks(b.ListLocks)
 	case *lockstepv1.ClientFrame_Acquire:
@@ -124,7 +124,7 @@ func (o *fakeStream) open(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
 		s.lastID++
 		x = &fakeSession{
 			info:   &lockstepv1.SessionInfo{Session: s.lastID, TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(), Label: m.GetLabel()},
-			secret: m.GetSecret(), answers: make(map[uint64]*lockstepv1.NodeFrame), cancelled: make(map[uint64]bool),
+			secret: m.GetSecret(), responses: make(map[uint64]*lockstepv1.NodeFrame), cancelled: make(map[uint64]bool),
 		}
 		x.grantsAt = s.at()
 		s.sessions[s.lastID] = x
@@ -141,38 +141,38 @@ func (o *fakeStream) open(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
 	}}}
 }
 
-// sequenced executes a request once and keeps its answer.
+// sequenced executes a request once and keeps its response.
 func (o *fakeStream) sequenced(h *lockstepv1.RequestHeader, do func(*fakeSession) *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
 	s := o.s
 	x := s.sessions[h.GetSession()]
 	switch {
 	case x == nil:
-		return refusal(lockstepv1.Reason_REASON_SESSION_EXPIRED)
+		return rejection(lockstepv1.Reason_REASON_SESSION_EXPIRED)
 	case !o.bound[h.GetSession()]:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Problem{Problem: &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_BOUND}}}
 	}
 	for x.acked < h.GetAcknowledgedThrough() {
 		x.acked++
-		delete(x.answers, x.acked)
+		delete(x.responses, x.acked)
 	}
 	seen := position(h.GetSeenThrough())
 	x.ended = slices.DeleteFunc(x.ended, func(w *lockstepv1.WaitOutcome) bool { return position(w.GetPosition()).Compare(seen) <= 0 })
 	if h.GetSequence() <= x.acked {
-		return refusal(lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED)
+		return rejection(lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED)
 	}
 	if h.GetSequence() > x.acked+maxOutstanding {
-		return refusal(lockstepv1.Reason_REASON_SEQUENCE_WINDOW)
+		return rejection(lockstepv1.Reason_REASON_SEQUENCE_WINDOW)
 	}
-	if a := x.answers[h.GetSequence()]; a != nil {
+	if a := x.responses[h.GetSequence()]; a != nil {
 		return clone(a)
 	}
 	if x.cancelled[h.GetSequence()] {
-		return refusal(lockstepv1.Reason_REASON_CANCELLED)
+		return rejection(lockstepv1.Reason_REASON_CANCELLED)
 	}
 	s.executed[[2]uint64{h.GetSession(), h.GetSequence()}]++
 	a := do(x)
 	a.Session, a.Sequence = h.GetSession(), h.GetSequence()
-	x.answers[h.GetSequence()] = a
+	x.responses[h.GetSequence()] = a
 	if x.on != o && x.on != nil {
 		x.on.send(clone(a))
 	}
@@ -185,8 +185,8 @@ func clone(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
 
 func (s *service) state(x *fakeSession) *lockstepv1.SessionState {
 	st := &lockstepv1.SessionState{Session: x.info, Ended: x.ended, Position: &lockstepv1.Position{Index: s.index, N: ^uint32(0)}}
-	for _, sequence := range slices.Sorted(maps.Keys(x.answers)) {
-		st.Answers = append(st.Answers, x.answers[sequence])
+	for _, sequence := range slices.Sorted(maps.Keys(x.responses)) {
+		st.Responses = append(st.Responses, x.responses[sequence])
 	}
 	for _, l := range s.locks {
 		for _, h := range l.holders {

@@ -27,18 +27,18 @@ func (s *service) revocation(path string, token Token) uint64 {
 func (s *service) revoked(m *lockstepv1.Revoke) *lockstepv1.NodeFrame {
 	g := s.find(m.GetPath(), m.GetToken())
 	if g == nil {
-		return refusal(lockstepv1.Reason_REASON_NO_GRANT)
+		return rejection(lockstepv1.Reason_REASON_NO_GRANT)
 	}
-	answer := &lockstepv1.Revoked{}
+	response := &lockstepv1.Revoked{}
 	if m.GetNow() {
 		s.endGrant(g, lockstepv1.EndReason_END_REASON_BROKEN)
 	} else {
 		s.lastID++
 		g.Revocation = s.lastID
-		answer.Number = g.GetRevocation()
+		response.Number = g.GetRevocation()
 	}
-	answer.Position = s.at()
-	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Revoked{Revoked: answer}}
+	response.Position = s.at()
+	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Revoked{Revoked: response}}
 }
 
 func (s *service) revocationSeen(x *fakeSession, number uint64) *lockstepv1.NodeFrame {

@@ -37,9 +37,9 @@ type service struct {
 	// intercept, if set, sees every request. If it returns true, the request is dropped without
 	// being executed.
 	intercept func(*lockstepv1.ClientFrame) bool
-	// swallow, if set, sees every answer. If it returns true, the answer is dropped.
+	// swallow, if set, sees every response. If it returns true, the response is dropped.
 	swallow func(*lockstepv1.NodeFrame) bool
-	// beat, if set, sees every heartbeat bundle. If it returns false, the bundle gets no answer.
+	// beat, if set, sees every heartbeat bundle. If it returns false, the bundle gets no response.
 	beat func(*lockstepv1.SendHeartbeats) bool
 	// forgets makes the node forget once which sessions are bound, as a new leader does.
 	forgets bool
@@ -47,11 +47,11 @@ type service struct {
 	silent string
 	// removed is a node that knows no leader.
 	removed string
-	// refuse, if set, returns why streams of a purpose are refused, or nil.
-	refuse func(transport.Purpose) *lockstepv1.Problem
-	// misleading, if set, is the answer of removed to every request.
+	// reject, if set, returns why streams of a purpose are rejected, or nil.
+	reject func(transport.Purpose) *lockstepv1.Problem
+	// misleading, if set, is the response of removed to every request.
 	misleading *lockstepv1.Problem
-	// problem, if set, is the answer to every request.
+	// problem, if set, is the response to every request.
 	problem *lockstepv1.Problem
 	// mute interrupts the events of a session instead of sending the next one.
 	mute bool
@@ -62,7 +62,7 @@ type service struct {
 type fakeSession struct {
 	info      *lockstepv1.SessionInfo
 	secret    []byte
-	answers   map[uint64]*lockstepv1.NodeFrame
+	responses map[uint64]*lockstepv1.NodeFrame
 	acked     uint64
 	cancelled map[uint64]bool
 	ended     []*lockstepv1.WaitOutcome
@@ -203,8 +203,8 @@ func (o *fakeStream) welcome(node string, hello *lockstepv1.Hello, purpose trans
 		w.Problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_WRONG_CLUSTER}
 	case hello.GetEpoch() != 0 && hello.GetEpoch() != o.s.epoch:
 		w.Problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_WRONG_EPOCH}
-	case o.s.refuse != nil:
-		w.Problem = o.s.refuse(purpose)
+	case o.s.reject != nil:
+		w.Problem = o.s.reject(purpose)
 	}
 	_ = o.out.TryEnqueueMessage(w)
 	return w.GetProblem() == nil

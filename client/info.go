@@ -102,13 +102,13 @@ type LockInfo struct {
 	Cluster string `json:"cluster,omitempty"`
 }
 
-// Attempts counts the requests for a lock in the last two to four minutes, from the first refusal on. It shows callers that try
+// Attempts counts the requests for a lock in the last two to four minutes, from the first rejection on. It shows callers that try
 // again and again instead of waiting, as Redis clients do. It is zero in a stale read.
 type Attempts struct {
-	Granted uint64 `json:"granted"`
-	Refused uint64 `json:"refused"`
-	// RefusedSince is the log time since which every attempt was refused. It is 0 after a grant, and if nobody tries any more.
-	RefusedSince LogTime `json:"refused_since_ns,omitempty"`
+	Granted  uint64 `json:"granted"`
+	Rejected uint64 `json:"rejected"`
+	// RejectedSince is the log time since which every attempt was rejected. It is 0 after a grant, and if nobody tries any more.
+	RejectedSince LogTime `json:"rejected_since_ns,omitempty"`
 }
 
 // Clone returns a copy that shares no memory with l.
@@ -132,12 +132,12 @@ type SessionInfo struct {
 	Grace      time.Duration `json:"grace_ns"`
 	// Remaining is the time until a lease ends, unless it is extended. It is 0 if the lease has no end or waits.
 	Remaining time.Duration `json:"remaining_ns,omitempty"`
-	// Silence is how long the session has been silent, as recorded in the log.
-	Silence    time.Duration `json:"silence_ns,omitempty"`
-	Grants     uint32        `json:"grants"`
-	Waiters    uint32        `json:"waiters"`
-	Opened     Position      `json:"opened"`
-	OpenedTime LogTime       `json:"opened_ns"`
+	// Unresponsive is how long the session has been silent, as recorded in the log.
+	Unresponsive time.Duration `json:"unresponsive_ns,omitempty"`
+	Grants       uint32        `json:"grants"`
+	Waiters      uint32        `json:"waiters"`
+	Opened       Position      `json:"opened"`
+	OpenedTime   LogTime       `json:"opened_ns"`
 	// Heard is how long ago the leader received the last heartbeat. 0: the node that answered does not know.
 	Heard time.Duration `json:"heard_ns,omitempty"`
 	// Requests is the session's recent request rate per second, and Address is the address of its client. Only the
@@ -160,14 +160,14 @@ type Member struct {
 	Voter   bool   `json:"voter"`
 }
 
-// ReadInfo says which node answered a read and how fresh the answer is.
+// ReadInfo says which node answered a read and how fresh the response is.
 type ReadInfo struct {
 	// Node is the node that answered, Position the log position of its state.
 	Node     string   `json:"node"`
 	Position Position `json:"position"`
-	// Linearizable is set if the answer reflects a state between the call and the return.
+	// Linearizable is set if the response reflects a state between the call and the return.
 	Linearizable bool `json:"linearizable"`
-	// Age is an upper bound on the age of a stale answer, -1 if it is unknown.
+	// Age is an upper bound on the age of a stale response, -1 if it is unknown.
 	Age time.Duration `json:"age_ns"`
 	// Now is the log time of the read.
 	Now LogTime `json:"now_ns,omitempty"`
@@ -175,13 +175,13 @@ type ReadInfo struct {
 	More bool `json:"more,omitempty"`
 	// Cluster is as in LockInfo.
 	Cluster string `json:"cluster,omitempty"`
-	// Parts describes the answer of each cluster, if several have answered. The other fields describe one of them.
+	// Parts describes the response of each cluster, if several have answered. The other fields describe one of them.
 	Parts []ReadInfo `json:"parts,omitempty"`
 
 	clocks []clockMark
 }
 
-// Of returns the part of the answer that comes from a cluster, or r itself if there is no such part.
+// Of returns the part of the response that comes from a cluster, or r itself if there is no such part.
 func (r *ReadInfo) Of(cluster string) *ReadInfo {
 	for i := range r.Parts {
 		if r.Parts[i].Cluster == cluster {
@@ -229,7 +229,7 @@ const (
 	EndReleased       EndReason = 1
 	EndSessionExpired EndReason = 2
 	EndSessionEnded   EndReason = 3
-	EndHoldEnded      EndReason = 4
+	EndHoldExpired    EndReason = 4
 	EndWaitTimedOut   EndReason = 5
 	EndCancelled      EndReason = 6
 	EndGrantGone      EndReason = 7
@@ -242,7 +242,7 @@ const (
 	// EndWounded: under wound-wait, an older owner needed the lock. The holder released the grant
 	// when asked to, or the wait was ended.
 	EndWounded EndReason = 10
-	// EndForbidden: the waiting session's principal has lost the right to acquire the lock.
+	// EndForbidden: the waiting session's principal has lost the permission to acquire the lock.
 	EndForbidden EndReason = 12
 	// EndAbandoned means that a lease had to wait, and its caller stopped asking.
 	EndAbandoned EndReason = 13

@@ -25,7 +25,7 @@ type Lease struct {
 	secret string
 	// cluster is the cluster that has the lease, or nil while that is unknown.
 	cluster atomic.Pointer[Cluster]
-	// stray is set if the cluster has refused the request without a receipt, and an earlier copy may still arrive.
+	// stray is set if the cluster has rejected the request without a receipt, and an earlier copy may still arrive.
 	stray bool
 	// onQueued is LeaseRequest.OnQueued.
 	onQueued func(SessionID)
@@ -107,7 +107,7 @@ func (l *Lease) HeldUntil() time.Time {
 //   - [ErrLost]: the lease has ended.
 //   - [ErrHeld] with [ReasonRevoked]: the lease is being revoked, and must be released.
 //   - [ErrUnavailable]: no leader answered in time. With [ErrOutcomeUnknown], the lease may have been extended.
-//   - [ErrNotPermitted]: the client lacks the right to acquire the locks.
+//   - [ErrNotPermitted]: the client lacks the permission to acquire the locks.
 //   - [ErrInvalid]: ttl or the secret is invalid.
 func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	q := leaseQuery("extend", l.first().Path)
@@ -160,22 +160,22 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 	if checkString("the secret", l.secret) != "" {
 		return false, errSecret(q.op)
 	}
-	answer, err := askLease(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)
-	if answer.GetWaiter() != 0 && l.onQueued != nil {
-		l.onQueued(SessionID(answer.GetSession()))
+	response, err := askLease(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)
+	if response.GetWaiter() != 0 && l.onQueued != nil {
+		l.onQueued(SessionID(response.GetSession()))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err != nil || answer.GetWaiter() != 0 {
+	if err != nil || response.GetWaiter() != 0 {
 		l.over = l.over || errors.Is(err, ErrLost) && len(l.grants) > 0
 		return err == nil, err
 	}
-	l.grants = append(l.grants[:0], grantInfo(answer.GetGrant()))
-	for _, g := range answer.GetAnd() {
+	l.grants = append(l.grants[:0], grantInfo(response.GetGrant()))
+	for _, g := range response.GetAnd() {
 		l.grants = append(l.grants, grantInfo(g))
 	}
 	forEach(l.grants, origin(l.Cluster()).grant)
-	remaining := cmp.Or(time.Duration(answer.GetHoldRemainingNs()), unlimitedValidity)
+	remaining := cmp.Or(time.Duration(response.GetHoldRemainingNs()), unlimitedValidity)
 	l.span = validity.Later(l.span, validity.Since(q.first, validity.HoldLength(remaining)), l.now())
 	return false, nil
 }
@@ -192,16 +192,16 @@ func (l *Lease) Cluster() string {
 func askLease[A any](ctx context.Context, l *Lease, q *query, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	cluster := l.cluster.Load()
 	if cluster != nil {
-		answer, err := ask(ctx, cluster.links[0], q, get)
-		return answer, cluster.blame(err)
+		response, err := ask(ctx, cluster.links[0], q, get)
+		return response, cluster.blame(err)
 	}
 	if !l.client.Federated() {
-		answer, err := ask(ctx, l.client.home.links[0], q, get)
+		response, err := ask(ctx, l.client.home.links[0], q, get)
 		if err == nil {
 			l.cluster.Store(l.client.home)
 		}
-		if !errors.Is(err, ErrLost) || !l.client.Federated() { // the refusal may be the first news of a federation
-			return answer, err
+		if !errors.Is(err, ErrLost) || !l.client.Federated() { // the rejection may be the first news of a federation
+			return response, err
 		}
 	}
 	clusters, err := l.client.Clusters(ctx)
@@ -209,18 +209,18 @@ func askLease[A any](ctx context.Context, l *Lease, q *query, get func(*lockstep
 		return nil, err
 	}
 	q.first = l.now() // no copy is sent earlier
-	answers := make([]*A, len(clusters))
+	responses := make([]*A, len(clusters))
 	first, errs := l.client.router.race(ctx, clusters, func(ctx context.Context, i int) (err error) {
 		again := leaseQuery(q.op, q.path)
 		again.frame.Body = q.frame.GetBody()
-		answers[i], err = ask(ctx, clusters[i].links[0], again, get)
+		responses[i], err = ask(ctx, clusters[i].links[0], again, get)
 		return err
 	})
 	if first < 0 {
 		return nil, slices.MaxFunc(errs, func(a, b error) int { return leaseErrorRank(a) - leaseErrorRank(b) })
 	}
 	l.cluster.Store(clusters[first])
-	return answers[first], nil
+	return responses[first], nil
 }
 
 // leaseErrorRank is highest for the error that says most about a lease. The lease is lost only if every cluster says so.

@@ -89,7 +89,7 @@ func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptio
 	var l *Lease
 	var strays []*Lease
 	err := route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) error {
-		if err := cluster.links[0].breaker.refuse(ctx, q.op, r.Path, wait); err != nil {
+		if err := cluster.links[0].breaker.reject(ctx, q.op, r.Path, wait); err != nil {
 			return err
 		}
 		if r.Secret == "" || !q.stays && l.over { // a withdrawal has used the secret up
@@ -120,7 +120,7 @@ func (c *Cluster) newLeaseSecret() string {
 	return hex.EncodeToString(random[:])
 }
 
-// check refuses what would not fit into a frame, or would be ignored. The service checks the rest.
+// check rejects what would not fit into a frame, or would be ignored. The service checks the rest.
 func (r *LeaseRequest) check(o *lockOptions) error {
 	wrong := cmp.Or(o.wrong, checkString("the path", r.Path), checkString("the label", r.Label))
 	for _, other := range r.And {
@@ -159,7 +159,7 @@ func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireL
 	return m
 }
 
-// acquire repeats a request until the lease is held or refused. It also repeats one whose answer came too late to be relied on.
+// acquire repeats a request until the lease is held or rejected. It also repeats one whose response came too late to be relied on.
 func (l *Lease) acquire(ctx context.Context, m *lockstepv1.AcquireLease) error {
 	for begun := false; !l.Held(); begun = true {
 		q := leaseQuery("acquire", m.GetPath())
@@ -218,7 +218,7 @@ func (l *Lease) withdraw(ctx context.Context, request *query) error {
 	var confirmed bool
 	select {
 	case r := <-q.done:
-		confirmed = r.frame.GetDone() != nil || errors.Is(refused("", "", r.frame.GetRefusal()), ErrLost)
+		confirmed = r.frame.GetDone() != nil || errors.Is(rejected("", "", r.frame.GetRejection()), ErrLost)
 	case <-timer.Chan():
 	}
 	if confirmed && ctx.Err() != nil {

@@ -44,14 +44,14 @@ const (
 
 const (
 	// sweepInterval is how often the client checks the deadlines of unanswered requests.
-	// busySweepInterval is how often it does so while the node owes an answer.
+	// busySweepInterval is how often it does so while the node owes a response.
 	sweepInterval     = 250 * time.Millisecond
 	busySweepInterval = 100 * time.Millisecond
 	// leaderCheckInterval is how often a connection asks its node who the leader is, unless that node is known to lead.
 	leaderCheckInterval = 10 * time.Second
 	// hedgeDelay is how long a dial may take before the next endpoint is tried in parallel.
 	hedgeDelay = 300 * time.Millisecond
-	// cancelTimeout is how long an acquire whose context ended waits for the answer to its
+	// cancelTimeout is how long an acquire whose context ended waits for the response to its
 	// cancellation. After that it returns with an unknown outcome.
 	cancelTimeout = time.Second
 	// maxAgent is the maximum length of Config.Agent: the service's limit for the labels of sessions.

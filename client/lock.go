@@ -51,9 +51,9 @@ func (l *Lock) Owner() OwnerID { return l.ownerSlot.owner }
 //   - [ErrOutcomeUnknown]: the client withdraws the request, or releases the lock, in the background.
 //   - [ErrLost]: the grant ended before this client learned of it.
 //   - [ErrSessionExpired]: the session has ended.
-//   - [ErrNotPermitted]: the client lacks the right to acquire the lock.
+//   - [ErrNotPermitted]: the client lacks the permission to acquire the lock.
 //   - [ErrInvalid]: the path or an option is invalid. See also [ReasonConversion], [ReasonAlreadyWaiting],
-//     [ReasonPermits] and [ReasonOrder], and in a federation [ReasonMoved] and [ReasonApart].
+//     [ReasonPermits] and [ReasonOrder], and in a federation [ReasonMoved] and [ReasonCrossShard].
 func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) {
 	options := l.options.forRequest(opts)
 	var grant *Grant
@@ -85,7 +85,7 @@ func (l *Lock) TryAcquire(ctx context.Context) (*Grant, error) {
 	return l.Acquire(ctx, WithWait(0))
 }
 
-// check refuses requests that would not fit into a frame, are obviously wrong or would wait for their own caller.
+// check rejects requests that would not fit into a frame, are obviously wrong or would wait for their own caller.
 // The service checks the rest.
 func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 	detail := o.wrong
@@ -106,10 +106,10 @@ func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 	if detail != "" {
 		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: detail}
 	}
-	if err := l.refuseNested(ctx, o); err != nil {
+	if err := l.rejectNested(ctx, o); err != nil {
 		return err
 	}
-	if err := l.session.link.breaker.refuse(ctx, "acquire", l.path, o.wait); err != nil && l.session.accepts() {
+	if err := l.session.link.breaker.reject(ctx, "acquire", l.path, o.wait); err != nil && l.session.accepts() {
 		return err
 	}
 	return nil
@@ -137,7 +137,7 @@ func (g *Grant) Mode() Mode { return g.State().Mode }
 func (g *Grant) Token() Token { return g.State().Token }
 
 // Floor returns a number below this grant's token, and at least as high as the token of every earlier
-// grant that this one excludes. The resource may refuse every write whose token is not above the floor.
+// grant that this one excludes. The resource may reject every write whose token is not above the floor.
 func (g *Grant) Floor() Token { return g.State().Floor }
 
 // GrantState is the state of a grant at one moment.

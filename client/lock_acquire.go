@@ -26,8 +26,8 @@ type acquire struct {
 	// parts is ordered by path. The service grants all of them at once or none, with consecutive tokens.
 	parts []part
 	sole  [1]part
-	// refusals counts the refusals caused by grants that this process has given up.
-	refusals int
+	// rejections counts the rejections caused by grants that this process has given up.
+	rejections int
 	// disposing is the number of unwanted grants that are being released. After that the caller
 	// gets failure, or, if it is nil, an error that nothing is held.
 	disposing int
@@ -110,8 +110,8 @@ func (a *acquire) decidedLocked(d decision) {
 	switch {
 	case a.releasePendingLocked(d.err):
 		probe.Reached(probe.ClientAcquiredWhatItLetsGo)
-		a.reissueLocked(s.cluster.backoffFor(a.refusals))
-		a.refusals++
+		a.reissueLocked(s.cluster.backoffFor(a.rejections))
+		a.rejections++
 		return
 	case d.err != nil:
 		a.notifyLocked(d.err)
@@ -120,7 +120,7 @@ func (a *acquire) decidedLocked(d decision) {
 		return
 	}
 	for i := range a.parts {
-		a.attachLocked(&a.parts[i], d.token+Token(i), time.Duration(d.answer.GetGranted().GetHoldRemainingNs()))
+		a.attachLocked(&a.parts[i], d.token+Token(i), time.Duration(d.response.GetGranted().GetHoldRemainingNs()))
 	}
 	if a.abandoned {
 		probe.Reached(probe.ClientCancelledTooLate)
@@ -229,7 +229,7 @@ func missed(path string) error {
 	return &Error{Op: "acquire", Path: path, Err: ErrLost, Detail: "the grant ended before it reached the caller"}
 }
 
-// releasePendingLocked reports whether an acquire that was refused because of its owner's grant will
+// releasePendingLocked reports whether an acquire that was rejected because of its owner's grant will
 // succeed later. It will if this process has given up that grant, by a revocation or a release, and
 // only the service has yet to learn of it. Otherwise the process still holds the lock.
 func (a *acquire) releasePendingLocked(err error) bool {
@@ -265,7 +265,7 @@ func (a *acquire) reportWait(ctx context.Context) {
 		return // an outage is logged elsewhere
 	}
 	var holders []string
-	for _, blocker := range x.GetWaiters()[0].GetInTheWay() {
+	for _, blocker := range x.GetWaiters()[0].GetBlockers() {
 		for _, s := range x.GetSessions() {
 			if blocker.GetHolder().GetSession() == s.GetSession() {
 				holders = append(holders, s.GetLabel())

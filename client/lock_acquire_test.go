@@ -188,7 +188,7 @@ func TestEndedContextAsksNothing(t *testing.T) {
 	})
 }
 
-// The answers to the acquire and to its cancellation are dropped. The outcome is unknown, and
+// The responses to the acquire and to its cancellation are dropped. The outcome is unknown, and
 // nothing may be left behind in the end.
 func TestUnknownOutcomeLeavesNothingBehind(t *testing.T) {
 	run(t, func(t *testing.T) {
@@ -211,12 +211,12 @@ func TestUnknownOutcomeLeavesNothingBehind(t *testing.T) {
 	})
 }
 
-// The service forgets how a wait ended once the client has seen that. So the answer to a late cancellation does not
+// The service forgets how a wait ended once the client has seen that. So the response to a late cancellation does not
 // mention the grant, and the client itself must remember it.
 func TestGivenUpAfterTheStateHasShownALostGrant(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
-		inTheWay := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
+		blockers := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
 		session := s.connect(t, "c").session(t)
 		s.with(func() {
 			s.mute = true
@@ -225,7 +225,7 @@ func TestGivenUpAfterTheStateHasShownALostGrant(t *testing.T) {
 		})
 		ctx, giveUp := context.WithCancel(t.Context())
 		done := inBackground(ctx, session.Lock("/a", WithHold(100*time.Millisecond)))
-		require.NoError(t, inTheWay.Release(t.Context()))
+		require.NoError(t, blockers.Release(t.Context()))
 		pass(time.Second)
 		giveUp()
 		synctest.Wait()
@@ -252,7 +252,7 @@ func TestNoQuorumIsSaidClearly(t *testing.T) {
 		began := mono.Now()
 		_, err := session.Lock("/a").Acquire(t.Context())
 		require.ErrorIs(t, err, ErrUnavailable)
-		assert.NotErrorIs(t, err, ErrOutcomeUnknown, "every attempt was refused unexecuted")
+		assert.NotErrorIs(t, err, ErrOutcomeUnknown, "every attempt was rejected unexecuted")
 		assert.ErrorContains(t, err, "start the nodes that are down")
 		assert.InDelta(t, 10*time.Second, mono.Since(began), float64(time.Second))
 
@@ -309,7 +309,7 @@ func TestLockedOutOfTheWindowRequestsWaitTheirTurn(t *testing.T) {
 	})
 }
 
-func TestInvalidRequestsAreRefusedWithoutAsking(t *testing.T) {
+func TestInvalidRequestsAreRejectedWithoutAsking(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		session := s.connect(t, "c").session(t)
@@ -327,7 +327,7 @@ func TestInvalidRequestsAreRefusedWithoutAsking(t *testing.T) {
 	})
 }
 
-// The cancellation finds a grant whose answer was on its way when the context ended.
+// The cancellation finds a grant whose response was on its way when the context ended.
 func TestCancelRaces(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")

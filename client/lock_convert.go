@@ -19,10 +19,10 @@ type conversion struct {
 }
 
 // Convert changes the mode in which the lock is held, for all acquisitions of its owner together. A mode with fewer
-// rights is granted at once. For more rights the request may have to wait for other holders, ahead of all requests for
+// permissions is granted at once. For more permissions the request may have to wait for other holders, ahead of all requests for
 // new grants. A conversion changes the token and the floor.
 //
-// While the request is in progress, the grant is only valid for the rights that both modes share. If ctx ends first, the
+// While the request is in progress, the grant is only valid for the permissions that both modes share. If ctx ends first, the
 // client withdraws the request, and the grant stays as it was unless the service has already converted it.
 //
 // Errors:
@@ -43,7 +43,7 @@ func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error 
 	if options.wrong != "" {
 		return &Error{Op: "convert", Path: g.Path(), Err: ErrInvalid, Detail: options.wrong}
 	}
-	if err := g.session.link.breaker.refuse(ctx, "convert", g.Path(), options.wait); err != nil && !g.Mode().Covers(to) {
+	if err := g.session.link.breaker.reject(ctx, "convert", g.Path(), options.wait); err != nil && !g.Mode().Covers(to) {
 		return err
 	}
 	c, err := g.begin(ctx, to, options.wait)
@@ -62,13 +62,13 @@ func (g *Grant) Upgrade(ctx context.Context, opts ...LockOption) error {
 // Downgrade converts the grant to ModeShared, which admits other shared holders.
 func (g *Grant) Downgrade(ctx context.Context) error { return g.Convert(ctx, ModeShared) }
 
-// begin sends the conversion. Before that it reduces the grant's mode to the rights that both modes
+// begin sends the conversion. Before that it reduces the grant's mode to the permissions that both modes
 // share.
 func (g *Grant) begin(ctx context.Context, to Mode, wait time.Duration) (*conversion, error) {
 	s, h := g.session, g.held
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	refuse := func(err error, reason Reason, detail string, cause error) (*conversion, error) { //nolint:unparam // begin's results
+	reject := func(err error, reason Reason, detail string, cause error) (*conversion, error) { //nolint:unparam // begin's results
 		return nil, &Error{Op: "convert", Path: h.path, Err: err, Reason: reason, Detail: detail, Cause: cause}
 	}
 	over := s.closedLocked("convert", h.path)
@@ -77,12 +77,12 @@ func (g *Grant) begin(ctx context.Context, to Mode, wait time.Duration) (*conver
 		return nil, over
 	case ctx.Err() != nil:
 		return nil, notSent(ctx, "convert", h.path, ErrTimeout)
-	case rights(to) == 0:
-		return refuse(ErrInvalid, "", "unknown mode", nil)
+	case permissions(to) == 0:
+		return reject(ErrInvalid, "", "unknown mode", nil)
 	case g.release != nil || h.endCause != nil || !s.grants.has(h):
-		return refuse(ErrLost, ReasonNotHeld, "", h.endCause)
+		return reject(ErrLost, ReasonNotHeld, "", h.endCause)
 	case h.converting:
-		return refuse(ErrInvalid, ReasonAlreadyWaiting, "another conversion of the grant is in progress", nil)
+		return reject(ErrInvalid, ReasonAlreadyWaiting, "another conversion of the grant is in progress", nil)
 	}
 	c := newConversion(h, to, wait)
 	h.converting, h.info.Mode = true, common(c.from, to)

@@ -25,12 +25,12 @@ func TestConversionOfAGrantThatHasEndedSince(t *testing.T) {
 					Path: "/a", Session: before.GetSession(), Owner: before.GetOwner(), Mode: lockstepv1.Mode_MODE_SHARED,
 					Token: before.GetToken() + 1, Floor: before.GetToken(), First: before.GetToken(), Count: 1,
 				}
-				x.answers[f.GetConvert().GetHeader().GetSequence()] = &lockstepv1.NodeFrame{
+				x.responses[f.GetConvert().GetHeader().GetSequence()] = &lockstepv1.NodeFrame{
 					Sequence: f.GetConvert().GetHeader().GetSequence(),
 					Body:     &lockstepv1.NodeFrame_Granted{Granted: &lockstepv1.Granted{Grant: converted, Position: s.at()}},
 				}
 				s.mute = true
-				s.endGrant(before, lockstepv1.EndReason_END_REASON_HOLD_ENDED)
+				s.endGrant(before, lockstepv1.EndReason_END_REASON_HOLD_EXPIRED)
 				return true
 			}
 		})

@@ -111,7 +111,7 @@ func TestCancelledUpgradeIsWithdrawn(t *testing.T) {
 	})
 }
 
-// The client does not take up the rights again that it gave up for a downgrade. The service still has the old mode, and answers
+// The client does not take up the permissions again that it gave up for a downgrade. The service still has the old mode, and answers
 // an upgrade with the old token.
 func TestUpgradeAfterAWithdrawnDowngrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestUpgradeAfterAWithdrawnDowngrade(t *testing.T) {
 	})
 }
 
-// A conversion whose answer was lost with the leader is found, and took effect once.
+// A conversion whose response was lost with the leader is found, and took effect once.
 func TestUpgradeOutlivesTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: time.Millisecond})

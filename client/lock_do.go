@@ -97,8 +97,8 @@ func withoutDetachedGrants(ctx context.Context) context.Context {
 	return context.WithValue(ctx, outerGrantsKey{}, nil)
 }
 
-// refuseAcross refuses a wait without a limit under a grant of another cluster. Neither cluster could see a deadlock.
-func (l *Lock) refuseAcross(ctx context.Context, o *lockOptions) error {
+// rejectAcross rejects a wait without a limit under a grant of another cluster. Neither cluster could see a deadlock.
+func (l *Lock) rejectAcross(ctx context.Context, o *lockOptions) error {
 	c := l.session.cluster
 	if _, limited := ctx.Deadline(); limited || o.wait != noLimit || c.standalone {
 		return nil
@@ -111,16 +111,16 @@ func (l *Lock) refuseAcross(ctx context.Context, o *lockOptions) error {
 		if err := c.checkServes(ctx, l.path); err != nil { // the path may have moved to the cluster of the grant
 			return withOp("acquire", l.path, err)
 		}
-		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Reason: ReasonApart, Detail: fmt.Sprintf(
+		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Reason: ReasonCrossShard, Detail: fmt.Sprintf(
 			"this call runs under %s of cluster %s, and would wait in cluster %s, so nobody could detect a deadlock: "+
 				"limit the wait with WithWait or a deadline, or keep both locks in one cluster", g.Path(), other.Name(), c.Name())}
 	}
 	return nil
 }
 
-// refuseNested returns ErrInvalid if a request would wait for a grant that its caller runs under. Such a wait never
+// rejectNested returns ErrInvalid if a request would wait for a grant that its caller runs under. Such a wait never
 // succeeds, because ctx ends with that grant.
-func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
+func (l *Lock) rejectNested(ctx context.Context, o *lockOptions) error {
 	outers := outerGrants(ctx)
 	// A try does not wait. A context that never ends was detached from Do's, for work that may outlive the grant. Package
 	// context does not tell whether one that can end was detached.
@@ -146,7 +146,7 @@ func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 		case l.path != g.Path():
 		case outer.Mode != ModePermit && wanted != ModePermit:
 			blocks = excludes(outer.Mode, wanted)
-		case g.lock.options.of == l.options.of: // otherwise the service refuses with ReasonPermits
+		case g.lock.options.of == l.options.of: // otherwise the service rejects with ReasonPermits
 			permits += uint64(outer.Permits)
 			blocks = permits > uint64(l.options.of)
 		}
@@ -156,7 +156,7 @@ func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 					"to get the lock after Do returns, use a context that is not derived from Do's", g.Path())}
 		}
 	}
-	return l.refuseAcross(ctx, o)
+	return l.rejectAcross(ctx, o)
 }
 
 // sharesOwner reports whether the handle's next request has the owner of a grant that is held.
@@ -165,8 +165,8 @@ func (l *Lock) sharesOwner(g *Grant) bool {
 	return g.session == l.session && g.Owner() == l.ownerSlot.owner && !lent
 }
 
-// inHierarchy asks the service whether locks cover those below them in the lock's namespace. The answer stays true while a
-// lock of the namespace is held. Without an answer the result is false, and the request is sent as usual.
+// inHierarchy asks the service whether locks cover those below them in the lock's namespace. The response stays true while a
+// lock of the namespace is held. Without a response the result is false, and the request is sent as usual.
 func (l *Lock) inHierarchy(ctx context.Context) bool {
 	rules, err := l.session.cluster.ListRules(ctx, l.path).Collect()
 	return err == nil && len(rules) == 1 && rules[0].Hierarchy

@@ -24,8 +24,8 @@ func requireWaitsForItself(t *testing.T, err error, under string, about ...any) 
 
 func nothing(context.Context, *client.Grant) error { return nil }
 
-// The client refuses exactly those nested calls that the service would let wait.
-func TestNestedCallIsRefusedIfItWouldWaitForItself(t *testing.T) {
+// The client rejects exactly those nested calls that the service would let wait.
+func TestNestedCallIsRejectedIfItWouldWaitForItself(t *testing.T) {
 	ways := map[string]client.LockOption{"1/3": client.WithPermits(1, 3), "2/3": client.WithPermits(2, 3), "2/2": client.WithPermits(2, 2)}
 	for m := client.ModeIntentShared; m <= client.ModeExclusive; m++ {
 		ways[m.String()] = client.WithMode(m)
@@ -33,7 +33,7 @@ func TestNestedCallIsRefusedIfItWouldWaitForItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cl, _ := start(t, nodestest.Config{}).connect(t)
 		require.NoError(t, admin.New(cl).SetRules(t.Context(), "/flat", admin.RuleHierarchy(false)))
-		refused := 0
+		rejected := 0
 		for _, paths := range [][2]string{
 			{"/a", "/a"},
 			{"/a", "/a/b/c"},
@@ -52,7 +52,7 @@ func TestNestedCallIsRefusedIfItWouldWaitForItself(t *testing.T) {
 						err := cl.Do(ctx, paths[1], nothing, inner, client.WithWait(time.Second))
 						if errors.Is(tried, client.ErrHeld) {
 							requireWaitsForItself(t, err, paths[0], about)
-							refused++
+							rejected++
 						} else {
 							require.Equal(t, fmt.Sprint(tried), fmt.Sprint(err), about)
 						}
@@ -61,7 +61,7 @@ func TestNestedCallIsRefusedIfItWouldWaitForItself(t *testing.T) {
 				}, outer))
 			}
 		}
-		assert.Greater(t, refused, 50)
+		assert.Greater(t, rejected, 50)
 	})
 }
 

@@ -21,7 +21,7 @@ type extension struct {
 // last longer already, or has no limit. Token and floor stay as they are, and the grant still ends with its session.
 // The new end applies to all acquisitions of the owner. Extend is safe for concurrent use.
 //
-// HeldUntil and the end of Context move when the answer arrives. Until then the old end applies, so call Extend well
+// HeldUntil and the end of Context move when the response arrives. Until then the old end applies, so call Extend well
 // before it. If the old end passes first, the context ends and stays ended. The grant is then valid again if the
 // request has reached the service in time, and Context returns a new one.
 //
@@ -32,7 +32,7 @@ type extension struct {
 //   - [ErrHeld] with [ReasonRevoked]: the grant is being revoked.
 //   - [ErrOutcomeUnknown]: ctx or the request timeout ended first. The request continues in the background.
 //   - [ErrUnavailable]: no leader answered in time, or ctx had ended before the call.
-//   - [ErrNotPermitted]: the client lacks the right to acquire the lock.
+//   - [ErrNotPermitted]: the client lacks the permission to acquire the lock.
 //   - [ErrSessionExpired]: the session has ended.
 //   - [ErrInvalid]: d is out of range.
 func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
@@ -66,13 +66,13 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 
 // decidedLocked implements decider.
 func (x *extension) decidedLocked(d decision) {
-	h, granted := x.held, d.answer.GetGranted()
+	h, granted := x.held, d.response.GetGranted()
 	switch {
 	case errors.Is(d.err, ReasonNotHeld):
 		h.loseLocked(h.unknown())
 	case d.err != nil:
 	case granted == nil:
-		d.err = unexpected(x.op, x.path, d.answer)
+		d.err = unexpected(x.op, x.path, d.response)
 	case h.endCause != nil:
 		d.err = &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, but the grant has since ended", Cause: h.endCause}
 	case h.capped:
@@ -82,7 +82,7 @@ func (x *extension) decidedLocked(d decision) {
 }
 
 // applyLocked relies on what remained of the hold when the log decided the request. That was after its first sending,
-// even if this is the answer to a later one. The validity that the client has had stays safe, too, because holds only
+// even if this is the response to a later one. The validity that the client has had stays safe, too, because holds only
 // grow.
 func (x *extension) applyLocked(remaining time.Duration) error {
 	h, now := x.held, x.session.cluster.now()

@@ -34,11 +34,11 @@ func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
 	})
 }
 
-// delay sets the latencies of the holder's requests and of their answers.
-func (h timedHolder) delay(requests, answers time.Duration) {
+// delay sets the latencies of the holder's requests and of their responses.
+func (h timedHolder) delay(requests, responses time.Duration) {
 	for _, node := range []string{"n1", "n2", "n3"} {
 		h.Net().SetLatency(h.host, node, requests)
-		h.Net().SetLatency(node, h.host, answers)
+		h.Net().SetLatency(node, h.host, responses)
 	}
 }
 
@@ -115,8 +115,8 @@ func TestExtensionWhoseAnswerIsLostCountsOnce(t *testing.T) {
 
 func TestLateExtensionsFail(t *testing.T) {
 	for name, c := range map[string]struct {
-		request, answer, hold time.Duration
-		want                  error
+		request, response, hold time.Duration
+		want                    error
 	}{
 		"the request arrives after the end":    {2 * time.Second, time.Millisecond, time.Minute, client.ReasonNotHeld},
 		"the answer arrives after the new end": {time.Millisecond, 3 * time.Second, 2 * time.Second, client.ErrLost},
@@ -124,7 +124,7 @@ func TestLateExtensionsFail(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withTimedHolder(t, func(t *testing.T, h timedHolder) {
 				<-mono.After(4 * time.Second)
-				h.delay(c.request, c.answer)
+				h.delay(c.request, c.response)
 				require.ErrorIs(t, h.grant.Extend(t.Context(), c.hold), c.want)
 				assert.False(t, h.grant.Held())
 				h.delay(time.Millisecond, time.Millisecond)
@@ -144,7 +144,7 @@ func TestExtendWithTheContextOfALostGrant(t *testing.T) {
 	})
 }
 
-func TestExtendRefuses(t *testing.T) {
+func TestExtendRejects(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		for _, d := range []time.Duration{-1, 0, time.Microsecond, 721 * time.Hour} {
 			require.ErrorIs(t, h.grant.Extend(t.Context(), d), client.ErrInvalid, d)

@@ -57,7 +57,7 @@ func (h *held) expiryErrorLocked(now validity.Reading) *Error {
 		probe.Reached(probe.ClientHoldRanOut)
 		e.Detail = "the hold has ended"
 	} else if e.Cause == nil {
-		e.Cause = h.session.Refusal()
+		e.Cause = h.session.Rejection()
 	}
 	return e
 }
@@ -85,8 +85,8 @@ func (h *held) askForHoldLocked() {
 	s.link.submit(&q.call)
 }
 
-// answered implements handler. If the grant has ended, an event says so.
-func (q *holdQuery) answered(_ *call, f *lockstepv1.NodeFrame, _ error) {
+// responded implements handler. If the grant has ended, an event says so.
+func (q *holdQuery) responded(_ *call, f *lockstepv1.NodeFrame, _ error) {
 	s, h := q.session, q.held
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +96,7 @@ func (q *holdQuery) answered(_ *call, f *lockstepv1.NodeFrame, _ error) {
 	}
 }
 
-// overdue implements handler: the grant is not valid without the answer.
+// overdue implements handler: the grant is not valid without the response.
 func (q *holdQuery) overdue(*call) bool { return false }
 
 // contextLocked returns the grant's context. It creates a new one if the grant has become valid

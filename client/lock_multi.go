@@ -29,8 +29,8 @@ type Locks struct {
 	session *Session
 	// locks is ordered by path.
 	locks []*Lock
-	// refusal is why the locks cannot be acquired together, if they cannot.
-	refusal error
+	// rejection is why the locks cannot be acquired together, if they cannot.
+	rejection error
 }
 
 // Locks returns a handle on several locks, at most MaxLocksAtOnce, in any order. Options apply to
@@ -38,8 +38,8 @@ type Locks struct {
 // service; Acquire reports invalid arguments.
 func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 	l := &Locks{session: s}
-	l.refusal = CheckRequests(requested)
-	if l.refusal != nil {
+	l.rejection = CheckRequests(requested)
+	if l.rejection != nil {
 		return l
 	}
 	requested = slices.SortedFunc(slices.Values(requested), func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
@@ -60,23 +60,23 @@ func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 // CheckRequests returns an *Error with ErrInvalid if the locks cannot be acquired together, otherwise
 // nil. It does not contact the service. Locks.Acquire makes the same check.
 func CheckRequests(requested []LockRequest) error {
-	refuse := func(format string, args ...any) error {
+	reject := func(format string, args ...any) error {
 		return &Error{Op: "acquire", Err: ErrInvalid, Detail: fmt.Sprintf(format, args...)}
 	}
 	switch n := len(requested); {
 	case n == 0:
-		return refuse("no locks requested: specify at least one")
+		return reject("no locks requested: specify at least one")
 	case n > MaxLocksAtOnce:
-		return refuse("%d locks requested at once, at most %d are allowed: lock a common parent, or split the request", n, MaxLocksAtOnce)
+		return reject("%d locks requested at once, at most %d are allowed: lock a common parent, or split the request", n, MaxLocksAtOnce)
 	}
 	seen := make(map[string]bool, len(requested))
 	for _, w := range requested {
 		if seen[w.Path] {
-			return refuse("%s is named twice: name each lock once, in the strongest mode that is needed", w.Path)
+			return reject("%s is named twice: name each lock once, in the strongest mode that is needed", w.Path)
 		}
 		seen[w.Path] = true
 		if w.Mode != 0 && w.Mode != ModePermit && (w.Permits != 0 || w.Of != 0) {
-			return refuse("%s: %s", w.Path, modeWithPermits)
+			return reject("%s: %s", w.Path, modeWithPermits)
 		}
 	}
 	return nil
@@ -96,7 +96,7 @@ func (l *Locks) Session() *Session { return l.session }
 
 // Owner returns the owner of the next request; see Lock.Owner.
 func (l *Locks) Owner() OwnerID {
-	if l.refusal != nil {
+	if l.rejection != nil {
 		return 0
 	}
 	return l.locks[0].ownerSlot.owner
@@ -106,8 +106,8 @@ func (l *Locks) Owner() OwnerID {
 // Otherwise it is like Lock.Acquire, with the same errors. It also returns ReasonConversion if the
 // owner already holds one of the locks.
 func (l *Locks) Acquire(ctx context.Context, opts ...LockOption) (*Grants, error) {
-	if l.refusal != nil {
-		return nil, l.refusal
+	if l.rejection != nil {
+		return nil, l.rejection
 	}
 	first := l.locks[0]
 	options := first.options.forRequest(opts)

@@ -124,12 +124,12 @@ func newRelease(g *Grant, disposes *acquire) *release {
 
 // decidedLocked implements decider.
 func (r *release) decidedLocked(d decision) {
-	released := d.answer.GetReleased()
+	released := d.response.GetReleased()
 	if released != nil && released.GetRemaining() == 0 || errors.Is(d.err, ReasonNotHeld) {
 		r.grant.held.loseLocked(errReleased)
 	}
 	if d.err == nil && released == nil {
-		d.err = unexpected(r.op, r.path, d.answer)
+		d.err = unexpected(r.op, r.path, d.response)
 	}
 	r.err, r.reported = d.err, len(r.waiters) > 0
 	r.reportLocked(d.err)

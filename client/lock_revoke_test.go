@@ -12,7 +12,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// seen counts the answers to revocations. It fails the test if the client sends one while g is
+// seen counts the responses to revocations. It fails the test if the client sends one while g is
 // valid.
 func (s *service) seen(t *testing.T, g *Grant) *int {
 	t.Helper()
@@ -36,7 +36,7 @@ func TestRevokedGrantIsValidInUntilItIsLetGoOf(t *testing.T) {
 		g := acquired(t, holder.Lock("/a"))
 		ctx := g.Context()
 		waiting := inBackground(t.Context(), s.connect(t, "bb").session(t).Lock("/a"))
-		answers := s.seen(t, g)
+		responses := s.seen(t, g)
 
 		s.revocation("/a", g.Token())
 		synctest.Wait()
@@ -44,7 +44,7 @@ func TestRevokedGrantIsValidInUntilItIsLetGoOf(t *testing.T) {
 		require.ErrorIs(t, context.Cause(ctx), ReasonRevoked)
 		require.ErrorIs(t, context.Cause(ctx), ErrLost)
 		require.ErrorIs(t, g.Release(t.Context()), ReasonNotHeld)
-		assert.Equal(t, 1, *answers)
+		assert.Equal(t, 1, *responses)
 		assert.Equal(t, StateAlive, holder.State(), "the session goes on")
 	})
 }
@@ -54,13 +54,13 @@ func TestRevocationIsFoundInTheState(t *testing.T) {
 		s := newService(t, "n1")
 		g := acquired(t, s.connect(t, "a").session(t).Lock("/a"))
 		s.with(func() { s.mute = true })
-		answers := s.seen(t, g)
+		responses := s.seen(t, g)
 		s.revocation("/a", g.Token())
 		pass(3 * time.Second)
 		assert.False(t, g.Held())
 		assert.Equal(t, 0, s.holders("/a"))
 		pass(10 * time.Second)
-		assert.Equal(t, 1, *answers, "answered once")
+		assert.Equal(t, 1, *responses, "answered once")
 	})
 }
 
@@ -107,11 +107,11 @@ func TestLockIsAcquiredAnewAfterItWasRevoked(t *testing.T) {
 		s := newService(t, "n1")
 		lock := s.connect(t, "a").session(t).Lock("/a", WithOwner(7))
 		g := acquired(t, lock)
-		refusals := 0
+		rejections := 0
 		s.with(func() {
 			s.swallow = func(f *lockstepv1.NodeFrame) bool {
-				if f.GetRefusal().GetReason() == lockstepv1.Reason_REASON_REVOKED {
-					refusals++
+				if f.GetRejection().GetReason() == lockstepv1.Reason_REASON_REVOKED {
+					rejections++
 				}
 				return false
 			}
@@ -124,7 +124,7 @@ func TestLockIsAcquiredAnewAfterItWasRevoked(t *testing.T) {
 		again := inBackground(t.Context(), lock)
 		pass(time.Second)
 		s.with(func() {
-			assert.Positive(t, refusals)
+			assert.Positive(t, rejections)
 			s.intercept = nil
 		})
 		s.net.CutConnections("a", "n1") // the client resends the dropped request

@@ -82,7 +82,7 @@ func TestOwnerThatGaveWayHasItsTurn(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := soleSession(t, client.DeadlocksWaitDie)
 			patient := s.Lock("/x")
-			refusals := 0
+			rejections := 0
 			for range rounds {
 				newcomer, err := s.Lock("/x").Acquire(t.Context())
 				require.NoError(t, err)
@@ -94,9 +94,9 @@ func TestOwnerThatGaveWayHasItsTurn(t *testing.T) {
 					break
 				}
 				require.ErrorIs(t, err, client.ReasonDeadlock)
-				refusals++
+				rejections++
 			}
-			assert.Equal(t, 1, refusals, "only the first newcomer was older")
+			assert.Equal(t, 1, rejections, "only the first newcomer was older")
 		})
 	})
 	t.Run("wound-wait", func(t *testing.T) {

@@ -50,7 +50,7 @@ import (
 // they reconnect, and lose their sessions. Use one client with many sessions instead.
 //
 // Certificates in files may be renewed while the client runs: each new connection uses those that the files have then.
-// A connection outlives its certificate, but not the trust in the authority that issued it.
+// A connection outlives its certificate, but not the trust in the CA that issued it.
 //
 // Errors:
 //   - [ErrUnavailable]: no node answered before ctx or the request timeout ended.
@@ -194,7 +194,7 @@ func located(err error, found *clientconfig.Found) error {
 	return &more
 }
 
-// otherClusters returns the clusters of the configuration files that may belong to the same federation: those with the same authority.
+// otherClusters returns the clusters of the configuration files that may belong to the same federation: those with the same CA.
 // The client does without them if it cannot read the files.
 func (o *openOptions) otherClusters(found *clientconfig.Found) (others []ConfiguredCluster) {
 	all, err := clientconfig.LoadClusters(o.request())
@@ -207,7 +207,7 @@ func (o *openOptions) otherClusters(found *clientconfig.Found) (others []Configu
 		own = &read
 	}
 	for _, c := range all.All {
-		if authority, _ := configfile.Read(c.CA); !shareCertificate(own.CA, authority) {
+		if ca, _ := configfile.Read(c.CA); !shareCertificate(own.CA, ca) {
 			continue
 		}
 		other := ConfiguredCluster{Name: c.Name, Endpoints: c.Endpoints, OnlyEndpoints: c.OnlyEndpoints == "true"}
@@ -222,7 +222,7 @@ func (o *openOptions) otherClusters(found *clientconfig.Found) (others []Configu
 	return others
 }
 
-// shareCertificate reports whether two PEM files have a block in common. While an authority is replaced, a file has two.
+// shareCertificate reports whether two PEM files have a block in common. While a CA is replaced, a file has two.
 func shareCertificate(a, b []byte) bool {
 	for x, restOfA := pem.Decode(a); x != nil; x, restOfA = pem.Decode(restOfA) {
 		for y, restOfB := pem.Decode(b); y != nil; y, restOfB = pem.Decode(restOfB) {

@@ -105,7 +105,7 @@ func WithTransport(name string) Option { return func(o *openOptions) { o.transpo
 // WithConnections distributes sessions over n connections, 1 to MaxConnections.
 func WithConnections(n int) Option { return func(o *openOptions) { o.connections = n } }
 
-// WithRequestTimeout limits how long a request waits for an answer. With 0, only the context
+// WithRequestTimeout limits how long a request waits for a response. With 0, only the context
 // of the request limits it. See Config.
 func WithRequestTimeout(d time.Duration) Option {
 	return func(o *openOptions) { o.requestTimeout, o.requestTimeoutSet = d, true }

@@ -32,24 +32,24 @@ import (
 // client needs into a data directory as `lockstepd dev` does.
 func node(t *testing.T) (dataDir string) {
 	t.Helper()
-	dataDir, _ = nodeAndAuthority(t)
+	dataDir, _ = nodeAndCA(t)
 	return dataDir
 }
 
-func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority) {
+func nodeAndCA(t *testing.T) (dataDir string, ca *certs.CA) {
 	t.Helper()
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)
 	address := packets.LocalAddr().String()
 
 	validity := certs.Validity{Now: clockwork.NewRealClock().Now(), For: time.Hour}
-	authority, err = certs.NewAuthority("test", validity)
+	ca, err = certs.NewCA("test", validity)
 	require.NoError(t, err)
-	root, err := authority.Pair()
+	root, err := ca.Pair()
 	require.NoError(t, err)
-	own, err := authority.IssueNode("n1", []string{"127.0.0.1"}, validity)
+	own, err := ca.IssueNode("n1", []string{"127.0.0.1"}, validity)
 	require.NoError(t, err)
-	operator, err := authority.IssueClient("operator", validity)
+	operator, err := ca.IssueClient("operator", validity)
 	require.NoError(t, err)
 	credentials, err := certs.Load(root.Cert, own, system.Clocks().Wall)
 	require.NoError(t, err)
@@ -86,13 +86,14 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dataDir, "client", name), content, 0o600))
 	}
-	return dataDir, authority
+	return dataDir, ca
 }
 
 // isolated keeps a test from finding the developer's own cluster.
 func isolated(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey, clientconfig.EnvData, clientconfig.EnvCluster} {
+	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
+		clientconfig.EnvData, clientconfig.EnvCluster} {
 		t.Setenv(name, "")
 	}
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)
@@ -184,7 +185,7 @@ func TestOpenSaysWhatIsMissing(t *testing.T) {
 	}{
 		"nothing is known": {says: "lockstepd dev"},
 		"no certificates":  {endpoints: []string{"localhost:1"}, says: "ca.pem"},
-		"only an authority": {
+		"only a CA": {
 			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLSFiles("ca.pem", "", "")}, says: "all three files",
 		},
 		"no such files": {
@@ -284,13 +285,13 @@ func openAtOnce(t *testing.T, clients int) {
 	}
 }
 
-func TestCertificateOfANodeIsRefused(t *testing.T) {
+func TestCertificateOfANodeIsRejected(t *testing.T) {
 	validity := certs.Validity{Now: clockwork.NewRealClock().Now(), For: time.Hour}
-	authority, err := certs.NewAuthority("test", validity)
+	ca, err := certs.NewCA("test", validity)
 	require.NoError(t, err)
-	root, err := authority.Pair()
+	root, err := ca.Pair()
 	require.NoError(t, err)
-	own, err := authority.IssueNode("n1", []string{"127.0.0.1"}, validity)
+	own, err := ca.IssueNode("n1", []string{"127.0.0.1"}, validity)
 	require.NoError(t, err)
 	_, err = client.Open(t.Context(), client.WithEndpoints("127.0.0.1:9"), client.WithTLS(root.Cert, own.Cert, own.Key))
 	require.ErrorIs(t, err, client.ErrInvalid)
@@ -300,14 +301,14 @@ func TestCertificateOfANodeIsRefused(t *testing.T) {
 
 func TestRenewedCertificates(t *testing.T) {
 	isolated(t)
-	dir, authority := nodeAndAuthority(t)
+	dir, ca := nodeAndCA(t)
 	c, err := client.Open(t.Context(), client.WithDataDir(dir))
 	require.NoError(t, err)
 	defer c.Close()
 	endpoint, err := os.ReadFile(filepath.Join(dir, "client", "endpoints"))
 	require.NoError(t, err)
 	replace := func(validity certs.Validity, files ...string) {
-		pair, err := authority.IssueClient("operator", validity)
+		pair, err := ca.IssueClient("operator", validity)
 		require.NoError(t, err)
 		for _, name := range files {
 			require.NoError(t,
@@ -375,5 +376,5 @@ func TestOpenReachesOtherClustersAsItsFileSays(t *testing.T) {
 	other, err := dial("ca.pem")
 	require.NoError(t, err)
 	require.NoError(t, errOf(other.ListLocks(t.Context(), "/a").Collect()))
-	require.ErrorContains(t, errOf(dial("client.pem")), "Endpoints is empty", "it has another authority")
+	require.ErrorContains(t, errOf(dial("client.pem")), "Endpoints is empty", "it has another CA")
 }

@@ -28,7 +28,7 @@ func WithTTL(d time.Duration) SessionOption { return func(o *sessionOptions) { o
 
 // WithGrace sets the grace period: the last part of the TTL, in which the session is no longer valid
 // but can be recovered. The default is 2/5 of the TTL. A shorter grace period leaves more time to
-// act and less to recover. The service refuses one that is too short for the permitted error of
+// act and less to recover. The service rejects one that is too short for the permitted error of
 // clock rates.
 func WithGrace(d time.Duration) SessionOption {
 	return func(o *sessionOptions) { o.grace, o.graceSet = d, true }
@@ -126,7 +126,7 @@ func lockOnlyOption(name string, set func(*lockOptions)) LockOption {
 func WithMode(m Mode) LockOption {
 	return lockOnlyOption("WithMode", func(o *lockOptions) {
 		o.mode, o.modeSet = m, true
-		o.refuseModeWithPermits()
+		o.rejectModeWithPermits()
 	})
 }
 
@@ -140,11 +140,11 @@ func WithPermits(n, total uint32) LockOption {
 		o.permits = n
 		o.of = total
 		o.permitsSet = true
-		o.refuseModeWithPermits()
+		o.rejectModeWithPermits()
 	})
 }
 
-func (o *lockOptions) refuseModeWithPermits() {
+func (o *lockOptions) rejectModeWithPermits() {
 	if o.modeSet && o.permitsSet {
 		o.wrong = modeWithPermits
 	}

@@ -11,9 +11,9 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// The client refuses options without a meaning. It neither changes nor ignores them, and the order of
+// The client rejects options without a meaning. It neither changes nor ignores them, and the order of
 // options does not matter.
-func TestOptionsWithoutMeaningAreRefused(t *testing.T) {
+func TestOptionsWithoutMeaningAreRejected(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		c := s.connect(t, "a")

@@ -10,7 +10,7 @@ import (
 func position(p *lockstepv1.Position) Position { return Position(logpos.At(p.GetIndex(), p.GetN())) }
 
 func wirePosition(p Position) *lockstepv1.Position {
-	return &lockstepv1.Position{Index: logpos.Point(p).Index(), N: logpos.Point(p).N()}
+	return &lockstepv1.Position{Index: logpos.Position(p).Index(), N: logpos.Position(p).N()}
 }
 
 func later(a, b Position) Position {
@@ -48,8 +48,8 @@ func timeOfDay(ns int64) time.Time {
 	return time.Unix(0, ns).UTC()
 }
 
-// origin is the name of the cluster from which an answer comes, or empty without a federation. Its methods write that name
-// into the answer, because positions, log times and the numbers of sessions mean nothing in other clusters.
+// origin is the name of the cluster from which a response comes, or empty without a federation. Its methods write that name
+// into the response, because positions, log times and the numbers of sessions mean nothing in other clusters.
 type origin string
 
 func (c *Cluster) origin() origin {
@@ -61,7 +61,7 @@ func (c *Cluster) origin() origin {
 
 func (o origin) position(p *Position) {
 	if *p != (Position{}) {
-		*p = Position(logpos.Point(*p).In(string(o)))
+		*p = Position(logpos.Position(*p).In(string(o)))
 	}
 }
 

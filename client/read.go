@@ -10,7 +10,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// ask submits q, waits for its answer, and returns the part of it that get selects.
+// ask submits q, waits for its response, and returns the part of it that get selects.
 func ask[A any](ctx context.Context, l *link, q *query, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	if ctx.Err() != nil {
 		return nil, notSent(ctx, q.op, q.path, ErrUnavailable)
@@ -24,15 +24,15 @@ func ask[A any](ctx context.Context, l *link, q *query, get func(*lockstepv1.Nod
 		r.err = q.unanswered(cause(ctx))
 		l.discard(&q.call)
 	}
-	switch answer := get(r.frame); {
+	switch response := get(r.frame); {
 	case r.err != nil:
 		return nil, withOp(q.op, q.path, r.err)
-	case r.frame.GetRefusal() != nil:
-		return nil, refused(q.op, q.path, r.frame.GetRefusal())
-	case answer == nil:
+	case r.frame.GetRejection() != nil:
+		return nil, rejected(q.op, q.path, r.frame.GetRejection())
+	case response == nil:
 		return nil, unexpected(q.op, q.path, r.frame)
 	default:
-		return answer, nil
+		return response, nil
 	}
 }
 
@@ -55,8 +55,8 @@ func (g *Grant) Validate(ctx context.Context) error {
 	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
 		Session: uint64(s.id), Owner: uint64(g.Owner()), Path: g.Path(), Token: uint64(g.Token()),
 	}}
-	answer, err := ask(ctx, s.link, q, (*lockstepv1.NodeFrame).GetValidated)
-	if err == nil && !answer.GetHeld() {
+	response, err := ask(ctx, s.link, q, (*lockstepv1.NodeFrame).GetValidated)
+	if err == nil && !response.GetHeld() {
 		return &Error{Op: "validate", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}
 	}
 	return err
@@ -87,19 +87,19 @@ func (o readOptions) limit(ctx context.Context, c *Cluster) (context.Context, co
 	return c.withTimeout(ctx, o.timeout)
 }
 
-// read sends a read to the owner of its path, and returns the part of its answer that get selects. Without a path, it asks the
+// read sends a read to the owner of its path, and returns the part of its response that get selects. Without a path, it asks the
 // home cluster.
 func read[A any](
 	ctx context.Context, t Target, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (*A, error) {
-	answer, _, err := readAtOwner(ctx, t, op, path, o, frame, get)
-	return answer, err
+	response, _, err := readAtOwner(ctx, t, op, path, o, frame, get)
+	return response, err
 }
 
 // readAtOwner is read, and also returns the cluster that it has asked.
 func readAtOwner[A any](
 	ctx context.Context, t Target, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
-) (answer *A, from *Cluster, err error) {
+) (response *A, from *Cluster, err error) {
 	from = t.homeCluster()
 	ctx, cancel := o.limit(ctx, from)
 	defer cancel()
@@ -108,10 +108,10 @@ func readAtOwner[A any](
 	}
 	err = route(ctx, t, routed{op: op, path: path}, func(ctx context.Context, cluster *Cluster, _ time.Duration) (err error) {
 		from = cluster
-		answer, err = readOwn(ctx, cluster, op, path, o, frame, get)
+		response, err = readOwn(ctx, cluster, op, path, o, frame, get)
 		return err
 	})
-	return answer, from, err
+	return response, from, err
 }
 
 // readOwn sends a read to one cluster, and does not retry it during a move.
@@ -130,14 +130,14 @@ func readOwn[A any](
 	send := func(l *link) (*A, error) {
 		q := newQuery(op, path)
 		q.frame.Body, q.stale = frame.GetBody(), o.stale != nil
-		if err := l.breaker.refuse(ctx, op, path, noLimit); err != nil && q.needsLeader() {
+		if err := l.breaker.reject(ctx, op, path, noLimit); err != nil && q.needsLeader() {
 			return nil, err
 		}
 		return ask(ctx, l, q, get)
 	}
 	if o.stale != nil && c.reader.nearest {
-		if answer, err := send(c.reader); !errors.Is(err, ReasonTooStale) {
-			return answer, err
+		if response, err := send(c.reader); !errors.Is(err, ReasonTooStale) {
+			return response, err
 		}
 	}
 	return send(c.links[0])

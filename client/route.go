@@ -29,7 +29,7 @@ type routed struct {
 	stays bool
 
 	began time.Time
-	// tries counts the attempts that were refused.
+	// tries counts the attempts that were rejected.
 	tries      int
 	redirected bool
 }
@@ -126,7 +126,7 @@ func (c *Client) attempt(ctx context.Context, cluster *Cluster, q routed, try fu
 
 // awaitConnection returns nil once the cluster has answered. Until then, a request that was not sent can still go elsewhere.
 func (c *Cluster) awaitConnection(ctx context.Context, q routed) error {
-	if err := c.links[0].breaker.refuse(ctx, q.op, q.path, q.wait); err != nil && q.op == "acquire" {
+	if err := c.links[0].breaker.reject(ctx, q.op, q.path, q.wait); err != nil && q.op == "acquire" {
 		return err
 	}
 	probe := newQuery(q.op, q.path)
@@ -137,16 +137,16 @@ func (c *Cluster) awaitConnection(ctx context.Context, q routed) error {
 
 // follow reports whether an attempt has failed because of the routes and can be repeated. If so, it brings the table up to date.
 func (c *Client) follow(ctx context.Context, cluster *Cluster, path string, err error) bool {
-	refusal, is := errors.AsType[*Error](err)
+	rejection, is := errors.AsType[*Error](err)
 	switch r := c.router; {
 	case !is:
 		return false
-	case refusal.Reason == ReasonMoving:
-		if refusal.unconfirmed {
+	case rejection.Reason == ReasonMoving:
+		if rejection.unconfirmed {
 			r.suspect(cluster)
 		}
 		return true
-	case refusal.Reason == ReasonMoved:
+	case rejection.Reason == ReasonMoved:
 		outdated := func() bool { return r.leadsTo(cluster, path) }
 		if outdated() {
 			r.reloadTable(ctx, cluster, outdated)
@@ -169,15 +169,15 @@ func (q *routed) remaining(c *Cluster) time.Duration {
 
 // pause waits before the next attempt. It returns an error if the time of the request is over. why is the *Error of the last one.
 func (q *routed) pause(ctx context.Context, c *Cluster, why error) error {
-	refusal, _ := errors.AsType[*Error](why)
-	if refusal.Reason == ReasonMoved && !q.redirected {
+	rejection, _ := errors.AsType[*Error](why)
+	if rejection.Reason == ReasonMoved && !q.redirected {
 		q.redirected = true
 		return nil
 	}
 	if q.tries == quickRetries {
-		c.log.Warn("still waiting for a cluster to serve a path", "why", q.unserved(ctx, refusal))
+		c.log.Warn("still waiting for a cluster to serve a path", "why", q.unserved(ctx, rejection))
 	}
-	length := max(refusal.RetryAfter, c.backoffFor(max(min(q.tries, maxQuickBackoff), q.tries-quickRetries)))
+	length := max(rejection.RetryAfter, c.backoffFor(max(min(q.tries, maxQuickBackoff), q.tries-quickRetries)))
 	q.tries++
 	limit := q.wait
 	if limit == 0 {
@@ -185,7 +185,7 @@ func (q *routed) pause(ctx context.Context, c *Cluster, why error) error {
 	}
 	rest := limit - c.mono().Since(q.began)
 	if limit > 0 && rest <= 0 {
-		return q.unserved(ctx, refusal)
+		return q.unserved(ctx, rejection)
 	}
 	if limit > 0 {
 		length = min(length, rest)
@@ -198,7 +198,7 @@ func (q *routed) pause(ctx context.Context, c *Cluster, why error) error {
 	case <-c.ctx.Done():
 		return withOp(q.op, q.path, context.Cause(c.ctx))
 	case <-ctx.Done():
-		return q.unserved(ctx, refusal)
+		return q.unserved(ctx, rejection)
 	}
 }
 

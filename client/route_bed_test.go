@@ -101,7 +101,7 @@ func (f *federated) moveSlots(to string) {
 	require.NoError(f.t, f.Operator.Move(f.t.Context(), routes.Range{Prefix: "/orders", Slots: 16}, to, federation.MoveOptions{}))
 }
 
-// drain lets b refuse new requests for /orders for a time.
+// drain lets b reject new requests for /orders for a time.
 func (f *federated) drain(length time.Duration) {
 	d := admin.Drain{Range: routes.Range{Prefix: "/orders"}, To: "c"}
 	require.NoError(f.t, errOf(admin.New(f.open("b")).Drain(f.t.Context(), d, length)))
@@ -182,11 +182,11 @@ func (n *routeCounter) Dialed(string) clienthooks.Observer {
 	return n
 }
 
-func (n *routeCounter) Answer(_ clienthooks.Sending, f *lockstepv1.NodeFrame) {
+func (n *routeCounter) Response(_ clienthooks.Sending, f *lockstepv1.NodeFrame) {
 	if f.GetRoutes() != nil {
 		n.tables.Add(1)
 	}
-	if f.GetRefusal().GetReason() == lockstepv1.Reason_REASON_MOVED {
+	if f.GetRejection().GetReason() == lockstepv1.Reason_REASON_MOVED {
 		n.redirects.Add(1)
 	}
 }

@@ -158,9 +158,9 @@ func TestRouting_WatchNamesASilentCluster(t *testing.T) {
 func TestRouting_WatchShowsWhatThePrincipalMayReadLater(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		operator := f.open("a")
-		list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Rights: admin.RightAdmin}}}
+		list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin}}}
 		allow := func(path string) {
-			list.Rules = append(list.Rules, admin.AccessRule{Principal: "team", Path: path, Rights: admin.RightRead})
+			list.Rules = append(list.Rules, admin.AccessRule{Principal: "team", Path: path, Permissions: admin.PermissionRead})
 			for name := range f.Clusters {
 				cluster := admin.New(f.open(name))
 				access, err := cluster.Access(t.Context())

@@ -13,11 +13,11 @@ import (
 	"lockstep/client/internal/backend"
 )
 
-// share is one cluster's answer to a read of a prefix.
+// share is one cluster's response to a read of a prefix.
 type share[A backend.Response] struct {
-	from   *Cluster
-	answer A
-	// table says which paths the answer covers. It is nil if the cluster serves the whole prefix.
+	from     *Cluster
+	response A
+	// table says which paths the response covers. It is nil if the cluster serves the whole prefix.
 	table *routes.Table
 	err   error
 }
@@ -82,17 +82,17 @@ func (g gathering[A]) gatherFromOwners(ctx context.Context, c *Client) ([]share[
 func (g gathering[A]) ask(ctx context.Context, cluster *Cluster, alone bool) share[A] {
 	s := share[A]{from: cluster}
 	err := g.target.attempt(ctx, cluster, routed{path: cmp.Or(g.prefix, routes.Root)}, func(ctx context.Context) (err error) {
-		s.answer, err = g.fetch(ctx, cluster, alone)
+		s.response, err = g.fetch(ctx, cluster, alone)
 		return err
 	})
 	if err == nil {
-		s.table, err = cluster.parseTable(s.answer.GetInfo().GetRoutes())
+		s.table, err = cluster.parseTable(s.response.GetInfo().GetRoutes())
 	}
 	s.err = cluster.blame(err)
 	return s
 }
 
-// learn merges the tables of answers into the routes from earlier ones. No single table need be right about all clusters. If the answers
+// learn merges the tables of answers into the routes from earlier ones. No single table need be right about all clusters. If the responses
 // contradict the client's table, it adopts the result.
 func (g gathering[A]) learn(r *router, latest routes.Routes, shares []share[A]) routes.Routes {
 	merged := routes.Table{Confirmed: true}
@@ -111,7 +111,7 @@ func (g gathering[A]) learn(r *router, latest routes.Routes, shares []share[A]) 
 	return latest
 }
 
-// covering returns the answers of the owners of a prefix, or nil unless each has answered for exactly its paths.
+// covering returns the responses of the owners of a prefix, or nil unless each has answered for exactly its paths.
 func covering[A backend.Response](all routes.Routes, prefix string, shares []share[A]) (complete []share[A]) {
 	if len(shares) == 1 && shares[0].err == nil && shares[0].table.ServesAll(prefix) {
 		return shares
@@ -128,10 +128,10 @@ func covering[A backend.Response](all routes.Routes, prefix string, shares []sha
 
 // readOf returns the ReadInfo of one answer, with those of all as its parts if there are several.
 func readOf[A backend.Response](shares []share[A], i int) ReadInfo {
-	read := shares[i].from.origin().readInfo(shares[i].answer.GetInfo())
+	read := shares[i].from.origin().readInfo(shares[i].response.GetInfo())
 	if len(shares) > 1 {
 		for _, s := range shares {
-			read.Parts = append(read.Parts, s.from.origin().readInfo(s.answer.GetInfo()))
+			read.Parts = append(read.Parts, s.from.origin().readInfo(s.response.GetInfo()))
 		}
 	}
 	return read
@@ -175,7 +175,7 @@ func listByPath[T pathItem, U any](
 			if !yield(convert(origin(l.read.Cluster), m.last), nil) {
 				return
 			}
-			if len(m.unread[i]) == 0 && m.pages[i].answer.more {
+			if len(m.unread[i]) == 0 && m.pages[i].response.more {
 				err = m.refill(ctx, i)
 			}
 		}
@@ -201,7 +201,7 @@ func (m *mergedPages[T]) begin(ctx context.Context) (err error) {
 	m.pages, err = m.source.gather(ctx)
 	m.unread = nil
 	for _, p := range m.pages {
-		m.unread = append(m.unread, p.answer.items)
+		m.unread = append(m.unread, p.response.items)
 	}
 	m.describe()
 	return err
@@ -222,13 +222,13 @@ func (m *mergedPages[T]) refill(ctx context.Context, i int) error {
 	if next.err != nil || !agrees(old.table.Routes, prefix, old.from.Name(), next.table) {
 		return m.begin(ctx)
 	}
-	m.pages[i], m.unread[i] = next, next.answer.items
+	m.pages[i], m.unread[i] = next, next.response.items
 	m.describe()
 	return nil
 }
 
 func (m *mergedPages[T]) describe() {
-	more := slices.ContainsFunc(m.pages, func(p share[page[T]]) bool { return p.answer.more })
+	more := slices.ContainsFunc(m.pages, func(p share[page[T]]) bool { return p.response.more })
 	m.reads = make([]ReadInfo, len(m.pages))
 	for i := range m.reads {
 		m.reads[i] = readOf(m.pages, i)

@@ -213,6 +213,6 @@ func TestRouting_GroupNeedsOneCluster(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		member, _ := f.spread()
 		_, err := members.Join(t.Context(), f.open("a"), "/orders", strings.TrimPrefix(member, "/orders/"), []byte("v"))
-		require.ErrorIs(t, err, client.ReasonApart)
+		require.ErrorIs(t, err, client.ReasonCrossShard)
 	})
 }

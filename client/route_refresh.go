@@ -171,7 +171,7 @@ func (r *router) tableOf(name string) *routes.Table {
 	r.mu.Unlock()
 	ctx, cancel := r.home.withTimeout(r.home.ctx, r.home.cfg.DialTimeout)
 	defer cancel()
-	if cluster == nil || !cluster.connected() { // its client may be refusing it, too
+	if cluster == nil || !cluster.connected() { // its client may be rejecting it, too
 		table, _ := r.visit(ctx, name)
 		return table
 	}

@@ -16,7 +16,7 @@ import (
 //lockstep:copy routeTable(*lockstepv1.RouteTable) *routes.Table
 
 // router has a client's table of routes, and its connections to the other clusters of a federation. The table is only a hint: a
-// cluster refuses the paths that it does not own. Without a federation, the router stays empty.
+// cluster rejects the paths that it does not own. Without a federation, the router stays empty.
 //
 // Lock order: router.mu before watchHub.mu and Cluster.mu.
 type router struct {
@@ -181,7 +181,7 @@ func (r *router) reloadTable(ctx context.Context, from *Cluster, needed func() b
 	if !needed() {
 		return
 	}
-	if table, _ := from.readTable(ctx); table != nil { // otherwise the next refusal leads here again
+	if table, _ := from.readTable(ctx); table != nil { // otherwise the next rejection leads here again
 		r.learn(table, true /* prefer */)
 		r.noteEpoch(from, table)
 	}
@@ -216,11 +216,11 @@ func (c *Cluster) readTable(ctx context.Context) (*routes.Table, error) {
 	q.stale = true
 	m := &lockstepv1.GetRoutes{Consistency: readOptions{stale: new(AnyAge)}.consistency()}
 	q.frame.Body = &lockstepv1.ClientFrame_GetRoutes{GetRoutes: m}
-	answer, err := ask(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRoutes)
+	response, err := ask(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRoutes)
 	if err != nil {
 		return nil, err
 	}
-	return c.parseTable(answer.GetTable())
+	return c.parseTable(response.GetTable())
 }
 
 // parseTable translates a table from the cluster. The message may be nil.
@@ -236,7 +236,7 @@ func (c *Cluster) parseTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
 	return table, nil
 }
 
-// agrees reports whether a cluster serves exactly those paths of a prefix that all gives it. table came with its answer about
+// agrees reports whether a cluster serves exactly those paths of a prefix that all gives it. table came with its response about
 // the prefix, and is nil if it serves them all. Clusters that agree with the same routes leave out no path, and share none.
 func agrees(all routes.Routes, prefix, cluster string, table *routes.Table) bool {
 	expected := &routes.Table{Cluster: cluster, Confirmed: true, Routes: all}

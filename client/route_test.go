@@ -122,7 +122,7 @@ func (f *federated) divide() {
 	require.NoError(t, b.CopyValues(ctx, drain.Range, drain.Number, values.Page))
 	state, err := b.Range(ctx, drain.Range)
 	require.NoError(t, err)
-	require.NoError(t, a.GiveRange(ctx, drain, state.Digest))
+	require.NoError(t, a.TransferRange(ctx, drain, state.Digest))
 	require.NoError(t, b.SetRoutes(ctx, tableOf(a), false /* confirm */))
 }
 
@@ -283,7 +283,7 @@ func TestRouting_NestedWaitInAnotherClusterNeedsALimit(t *testing.T) {
 		c := f.open("c")
 		require.NoError(t, c.Do(t.Context(), "/users/1", func(ctx context.Context, g *client.Grant) error {
 			err := c.Do(ctx, "/orders/1", nothing)
-			require.ErrorIs(t, err, client.ReasonApart)
+			require.ErrorIs(t, err, client.ReasonCrossShard)
 			require.ErrorContains(t, err, "under /users/1 of cluster a, and would wait in cluster b")
 			require.NoError(t, c.Do(ctx, "/orders/1", nothing, client.WithWait(time.Second), client.WithOwner(g.Owner())))
 			require.NoError(t, c.Do(context.WithoutCancel(ctx), "/orders/1", nothing))
@@ -301,7 +301,7 @@ func TestRouting_LeaseIsFoundByItsSecret(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		c, heir, ctx := f.open("a"), f.open("c"), t.Context()
 		apart := client.LeaseRequest{Path: "/users/1", And: []client.LockRequest{{Path: "/orders/1"}}}
-		require.ErrorIs(t, errOf(c.AcquireLease(ctx, apart)), client.ReasonApart)
+		require.ErrorIs(t, errOf(c.AcquireLease(ctx, apart)), client.ReasonCrossShard)
 
 		require.NoError(t, errOf(f.Operator.Add(ctx, f.StartCluster(t, "d").Addresses(), federation.SyncOptions{})))
 		f.Move(t, "/orders", "d")

@@ -86,7 +86,7 @@ func (c *Client) locate(ctx context.Context, prefix string, options readOptions)
 	shares, err := g.gather(ctx)
 	present := map[*Cluster]*Position{}
 	for _, s := range shares {
-		present[s.from] = new(position(s.answer.GetInfo().GetPosition()))
+		present[s.from] = new(position(s.response.GetInfo().GetPosition()))
 	}
 	return present, err
 }

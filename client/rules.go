@@ -49,14 +49,14 @@ type Deadlocks uint8
 const (
 	// DeadlocksTimeout does nothing: a deadlock lasts until a request gives up.
 	DeadlocksTimeout Deadlocks = 1
-	// DeadlocksDetect refuses the youngest owner of a deadlock with ReasonDeadlock.
+	// DeadlocksDetect rejects the youngest owner of a deadlock with ReasonDeadlock.
 	DeadlocksDetect Deadlocks = 2
 	// DeadlocksWaitDie lets an owner wait for younger owners only.
 	DeadlocksWaitDie Deadlocks = 3
 	// DeadlocksWoundWait lets an owner wait for older owners only. Younger owners are asked to
 	// release the locks that it needs (see WithYield), and lose their places ahead of it.
 	DeadlocksWoundWait Deadlocks = 4
-	// DeadlocksOrdered refuses a lock that comes before a lock that the owner holds.
+	// DeadlocksOrdered rejects a lock that comes before a lock that the owner holds.
 	DeadlocksOrdered Deadlocks = 5
 )
 

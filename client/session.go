@@ -204,9 +204,9 @@ func (s *Session) wakeLocked() {
 	}
 }
 
-// Refusal returns why the nodes do not accept this client any more, for example because its certificate is revoked. It
+// Rejection returns why the nodes do not accept this client any more, for example because its certificate is revoked. It
 // returns nil if they do, or if none has answered.
-func (s *Session) Refusal() error { return s.link.refusal() }
+func (s *Session) Rejection() error { return s.link.rejection() }
 
 // armLocked sets the alarm to the next end of a validity.
 func (s *Session) armLocked(now validity.Reading) {
@@ -304,7 +304,7 @@ func (s *Session) endLocked(why *Error) {
 	s.wakeLocked()
 	for _, c := range s.link.forget(s) {
 		if q, waits := c.handler.(*query); waits {
-			q.answered(c, nil, why)
+			q.responded(c, nil, why)
 		}
 	}
 	requests := s.window.all()

@@ -42,7 +42,7 @@ func (r *request) giveUpLocked() {
 
 // withdrawLocked cancels the request, and returns why it was not answered. why is the caller's reason, and may be nil.
 //
-// The request stays open. If the service has executed it, its answer and the end of its wait come before the answer to the
+// The request stays open. If the service has executed it, its response and the end of its wait come before the response to the
 // cancellation, and decide it as usual.
 func (r *request) withdrawLocked(why error) (problem error) {
 	s := r.session
@@ -82,7 +82,7 @@ func (r *request) takeBackLocked() bool {
 
 // cancelledLocked handles the decision on the request's cancellation. One that came too late says nothing new.
 func (r *request) cancelledLocked(d decision) {
-	switch outcome := d.answer.GetCancelled().GetOutcome(); {
+	switch outcome := d.response.GetCancelled().GetOutcome(); {
 	case r.decided:
 	case d.err != nil:
 		r.notifyLocked(d.err)

@@ -64,7 +64,7 @@ func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOptio
 // acquireOwn acquires a lock in the default session of the cluster.
 func (c *Cluster) acquireOwn(ctx context.Context, path string, wait time.Duration, opts []LockOption) (*Grant, error) {
 	for began, rest := c.mono().Now(), wait; ; {
-		s, err := c.defaultSession.getUnless(ctx, c, func() error { return c.refuseInOutage(ctx, path, wait) })
+		s, err := c.defaultSession.getUnless(ctx, c, func() error { return c.rejectInOutage(ctx, path, wait) })
 		if err != nil {
 			return nil, err
 		}
@@ -95,10 +95,10 @@ func (o *defaultSession) get(ctx context.Context, c *Cluster) (*Session, error) 
 	return o.getUnless(ctx, c, func() error { return nil })
 }
 
-// getUnless is get, but gives up when refuse returns an error. Callers take turns to open the session, and each turn may take the
+// getUnless is get, but gives up when reject returns an error. Callers take turns to open the session, and each turn may take the
 // RequestTimeout.
-func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, refuse func() error) (*Session, error) {
-	if err := refuse(); err != nil {
+func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, reject func() error) (*Session, error) {
+	if err := reject(); err != nil {
 		return nil, err
 	}
 	select {
@@ -114,7 +114,7 @@ func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, refuse func(
 	if o.session != nil && o.session.accepts() {
 		return o.session, nil
 	}
-	if err := refuse(); err != nil {
+	if err := reject(); err != nil {
 		return nil, err
 	}
 	s, err := c.NewSession(ctx, WithLabel(c.cfg.Agent))
@@ -138,7 +138,7 @@ func (o *defaultSession) end(c *Cluster) {
 		return
 	}
 	if o.session != nil {
-		_ = o.session.End(ctx) // without an answer it ends by its TTL
+		_ = o.session.End(ctx) // without a response it ends by its TTL
 	}
 }
 

@@ -82,8 +82,8 @@ func (f *endRequest) decidedLocked(d decision) {
 	switch {
 	case d.err != nil:
 		f.notifyLocked(f.ignoreEnded(d.err))
-	case d.answer.GetDone() == nil:
-		f.notifyLocked(unexpected(f.op, "", d.answer))
+	case d.response.GetDone() == nil:
+		f.notifyLocked(unexpected(f.op, "", d.response))
 	default:
 		f.session.endLocked(f.session.endedErrorLocked())
 		f.notifyLocked(nil)

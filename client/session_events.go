@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/probe"
 )
 
-// feed applies a session's sequence of events: the answers to its requests, the ends of its waits, and the other changes of
+// feed applies a session's sequence of events: the responses to its requests, the ends of its waits, and the other changes of
 // its grants. They arrive in log order and without a gap, so the session's grants are those of the log at one position.
 // docs/protocol.md has the rules. Guarded by Session.mu.
 type feed struct {
@@ -35,7 +35,7 @@ func (f *feed) begin(at Position) {
 	}
 }
 
-// receive applies a frame with events or with an answer, and reports whether it did. It applies none that arrives before the
+// receive applies a frame with events or with a response, and reports whether it did. It applies none that arrives before the
 // state, which includes them.
 func (f *feed) receive(frame *lockstepv1.NodeFrame, from *conn) (applied bool) {
 	s := f.session
@@ -52,19 +52,19 @@ func (f *feed) receive(frame *lockstepv1.NodeFrame, from *conn) (applied bool) {
 			f.eventLocked(e)
 		}
 	}
-	f.answerLocked(frame, from)
+	f.respondLocked(frame, from)
 	s.catchUpLocked()
 	return true
 }
 
-// positionOf returns the position of an answer that reports a change of grants or waits, and nil for other frames. Such an
+// positionOf returns the position of a response that reports a change of grants or waits, and nil for other frames. Such an
 // answer only counts at its place among the events.
 func positionOf(f *lockstepv1.NodeFrame) *lockstepv1.Position {
 	return cmp.Or(f.GetGranted().GetPosition(), f.GetReleased().GetPosition(), f.GetQueued().GetPosition(), f.GetCancelled().GetPosition())
 }
 
-// answerLocked applies the answer to the request with the frame's sequence number, if it has one.
-func (f *feed) answerLocked(frame *lockstepv1.NodeFrame, from *conn) {
+// respondLocked applies the response to the request with the frame's sequence number, if it has one.
+func (f *feed) respondLocked(frame *lockstepv1.NodeFrame, from *conn) {
 	s := f.session
 	// An earlier answer is repeated, or is part of the state. Its grants may have ended since.
 	if at := position(positionOf(frame)); at.Compare(f.seen) >= 0 {
@@ -78,8 +78,8 @@ func (f *feed) answerLocked(frame *lockstepv1.NodeFrame, from *conn) {
 	}
 	if r := s.window.open[frame.GetSequence()]; r != nil && !r.queued {
 		s.link.discard(&r.call)
-		s.link.observeAnswer(&r.call, from, frame)
-		r.answerLocked(frame)
+		s.link.observeResponse(&r.call, from, frame)
+		r.respondLocked(frame)
 	}
 }
 
@@ -129,7 +129,7 @@ func eventInfo(e *lockstepv1.Event) GrantInfo {
 // fetch fetches the state of a session that was bound. The state stands for all events before it.
 type fetch struct{ call }
 
-// fetchLocked fetches the state. An earlier fetch is of no use, because there may be a gap behind its answer.
+// fetchLocked fetches the state. An earlier fetch is of no use, because there may be a gap behind its response.
 func (f *feed) fetchLocked() {
 	s := f.session
 	if f.fetch != nil {
@@ -147,16 +147,16 @@ func (f *feed) fetchLocked() {
 // overdue implements handler. Without the state nothing becomes valid, so the fetch continues as long as the session lives.
 func (q *fetch) overdue(*call) bool { return false }
 
-// answered implements handler.
-func (q *fetch) answered(_ *call, answer *lockstepv1.NodeFrame, err error) {
+// responded implements handler.
+func (q *fetch) responded(_ *call, response *lockstepv1.NodeFrame, err error) {
 	s := q.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state := answer.GetSessionState()
+	state := response.GetSessionState()
 	switch {
 	case s.cause != nil || s.feed.fetch != q:
-	case sessionOver(answer.GetRefusal()):
-		s.endLocked(refused("session", "", answer.GetRefusal()))
+	case sessionOver(response.GetRejection()):
+		s.endLocked(rejected("session", "", response.GetRejection()))
 	case state == nil:
 		s.cluster.log.Error("a session's state could not be fetched", "session", s.id, "why", err)
 		s.cluster.mono().AfterFunc(s.cluster.cfg.BackoffMax, q.repeat)
@@ -207,11 +207,11 @@ func (f *feed) adoptGrantsLocked(state *lockstepv1.SessionState, asked validity.
 	}
 }
 
-// settleRequestsLocked gives the requests the answers and the ends of their waits that a state has kept for them.
+// settleRequestsLocked gives the requests the responses and the ends of their waits that a state has kept for them.
 func (f *feed) settleRequestsLocked(state *lockstepv1.SessionState, from *conn) {
 	s := f.session
-	for _, answer := range state.GetAnswers() {
-		f.answerLocked(answer, from)
+	for _, response := range state.GetResponses() {
+		f.respondLocked(response, from)
 	}
 	for _, o := range state.GetEnded() {
 		switch r := s.window.open[o.GetSequence()]; {

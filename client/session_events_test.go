@@ -55,7 +55,7 @@ func TestStateIsFetchedOnlyAfterABinding(t *testing.T) {
 	})
 }
 
-// An answer after a gap must not count as proof that the client has seen all before it.
+// A response after a gap must not count as proof that the client has seen all before it.
 func TestFramesBeforeTheStateAreSkipped(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
@@ -79,7 +79,7 @@ func TestFramesBeforeTheStateAreSkipped(t *testing.T) {
 	})
 }
 
-func TestRefusalDoesNotWaitForTheState(t *testing.T) {
+func TestRejectionDoesNotWaitForTheState(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		other, session := s.connect(t, "other").session(t), s.connect(t, "c").session(t)
@@ -136,12 +136,12 @@ func TestAnswerBehindACancellation(t *testing.T) {
 func TestGrantBehindATimeout(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
-		inTheWay := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
+		blockers := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
 		session := s.connect(t, "c").session(t, WithTTL(time.Minute))
 		ctx, giveUp := context.WithCancel(t.Context())
 		waiting := inBackground(ctx, session.Lock("/a"))
 		s.net.SetLatency("n1", "c", cancelTimeout*3/2)
-		require.NoError(t, inTheWay.Release(t.Context()))
+		require.NoError(t, blockers.Release(t.Context()))
 		giveUp()
 		require.ErrorIs(t, (<-waiting).err, ErrOutcomeUnknown)
 		require.Equal(t, 1, s.holders("/a"))
@@ -152,7 +152,7 @@ func TestGrantBehindATimeout(t *testing.T) {
 }
 
 // A node may refuse to tell the state, or to take the report of a revocation. The client asks again.
-func TestRefusedChoresAreRepeated(t *testing.T) {
+func TestRejectedChoresAreRepeated(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		g := acquired(t, s.connect(t, "c").session(t).Lock("/a"))
@@ -188,7 +188,7 @@ func TestRefusedChoresAreRepeated(t *testing.T) {
 func TestReentryBeforeTheHoldIsKnown(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
-		inTheWay := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
+		blockers := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
 		session := s.connect(t, "c").session(t)
 		first := inBackground(t.Context(), session.Lock("/a", WithOwner(1), WithHold(time.Minute)))
 		var validate *lockstepv1.ClientFrame
@@ -200,7 +200,7 @@ func TestReentryBeforeTheHoldIsKnown(t *testing.T) {
 				return validate == f
 			}
 		})
-		require.NoError(t, inTheWay.Release(t.Context()))
+		require.NoError(t, blockers.Release(t.Context()))
 		pass(100 * time.Millisecond)
 		second := inBackground(t.Context(), session.Lock("/a", WithOwner(1)))
 		pass(100 * time.Millisecond)

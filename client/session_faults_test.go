@@ -49,7 +49,7 @@ func TestNobodyWaitsForever(t *testing.T) {
 	})
 }
 
-// The answer to the request that opens the session was lost, so the session may exist.
+// The response to the request that opens the session was lost, so the session may exist.
 func TestSessionOfUnknownOutcome(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
@@ -235,7 +235,7 @@ func TestStoppedWatchIsStartedAgain(t *testing.T) {
 	})
 }
 
-// An answer that does not match the request does not confuse the client.
+// A response that does not match the request does not confuse the client.
 func TestNonsenseAnswers(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")

@@ -170,7 +170,7 @@ func (c *conn) readBeats(ch *channel) error {
 	}
 }
 
-// handleReply handles the answer to one bundle.
+// handleReply handles the response to one bundle.
 func (c *conn) handleReply(reply *lockstepv1.NodeFrame) {
 	if c.pong(reply.GetId()) {
 		return
@@ -187,7 +187,7 @@ func (c *conn) handleReply(reply *lockstepv1.NodeFrame) {
 	}
 	if p := reply.GetProblem(); p != nil {
 		if p.GetCode() == lockstepv1.Code_CODE_NOT_BOUND {
-			for _, s := range b.sessions { // the answer does not name the sessions
+			for _, s := range b.sessions { // the response does not name the sessions
 				l.rebind(s, c)
 			}
 		}
@@ -262,7 +262,7 @@ func untilBeat(wall time.Time, interval time.Duration) time.Duration {
 }
 
 // untilSweep returns the time from wall to the next sweep while the node owes nothing, at most sweepInterval. Sweeps send the pings,
-// so they have a grid, too. It lies between the heartbeats, whose answers have arrived by then.
+// so they have a grid, too. It lies between the heartbeats, whose responses have arrived by then.
 func untilSweep(wall time.Time) time.Duration {
 	const offset = sweepInterval / 2
 	return wall.Add(offset).Truncate(sweepInterval).Add(offset).Sub(wall)

@@ -54,7 +54,7 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 	secret := make([]byte, secretBytes)
 	c.rng.fill(secret)
 	o := c.newOpening(secret)
-	if err := o.opens.link.breaker.refuse(ctx, o.op, "", noLimit); err != nil {
+	if err := o.opens.link.breaker.reject(ctx, o.op, "", noLimit); err != nil {
 		return nil, err
 	}
 	opens := &lockstepv1.OpenSession{
@@ -158,10 +158,10 @@ func (o *opening) abandon() {
 	}
 }
 
-// answered implements handler.
-func (o *opening) answered(c *call, f *lockstepv1.NodeFrame, err error) {
-	if err == nil && f.GetRefusal() != nil {
-		err = refused("", "", f.GetRefusal())
+// responded implements handler.
+func (o *opening) responded(c *call, f *lockstepv1.NodeFrame, err error) {
+	if err == nil && f.GetRejection() != nil {
+		err = rejected("", "", f.GetRejection())
 	}
 	if err == nil {
 		err = o.init(f)
@@ -169,7 +169,7 @@ func (o *opening) answered(c *call, f *lockstepv1.NodeFrame, err error) {
 	if err == nil {
 		o.opens.link.register(o.opens, c.via)
 	}
-	o.query.answered(c, f, err)
+	o.query.responded(c, f, err)
 }
 
 // register adds a session that is already bound to the connection via.
@@ -227,7 +227,7 @@ func (l *link) rebind(s *Session, n *conn) {
 	l.bindLocked(s)
 }
 
-func (b *binding) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
+func (b *binding) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
 	s, l := b.of, b.link
 	bound := f.GetSessionBound()
 	l.mu.Lock()
@@ -250,8 +250,8 @@ func (b *binding) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
 		s.nextBeat = time.Time{}
 		b.on.kickLocked()
 		l.mu.Unlock()
-	case f.GetRefusal() != nil:
-		s.over(refused("session", "", f.GetRefusal()))
+	case f.GetRejection() != nil:
+		s.over(rejected("session", "", f.GetRejection()))
 	case err != nil:
 		l.cluster.log.Error("a node refuses to bind a session", "session", s.id, "node", b.on.node(), "why", err)
 		b.on.close(err)

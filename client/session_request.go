@@ -41,10 +41,10 @@ type request struct {
 	err               error
 }
 
-// decision is the outcome of a request, whether an answer, an event or the state has reported it.
+// decision is the outcome of a request, whether a response, an event or the state has reported it.
 type decision struct {
-	// answer is nil after a wait, and with err.
-	answer *lockstepv1.NodeFrame
+	// response is nil after a wait, and with err.
+	response *lockstepv1.NodeFrame
 	// token is the first token of what was granted or converted, or 0.
 	token Token
 	err   error
@@ -139,7 +139,7 @@ func (r *request) issueLocked() {
 		return
 	}
 	r.sequence, s.window.open[sequence] = sequence, r
-	seen := logpos.Point(s.feed.seen)
+	seen := logpos.Position(s.feed.seen)
 	r.seen.Index, r.seen.N = seen.Index(), seen.N()
 	r.header.Session = uint64(s.id)
 	r.header.Sequence, r.header.AcknowledgedThrough = sequence, s.window.acked
@@ -166,8 +166,8 @@ func (r *request) reissueLocked(after time.Duration) {
 	})
 }
 
-// answered implements handler. It gets failures, and those answers that need no place among the session's events.
-func (r *request) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
+// responded implements handler. It gets failures, and those answers that need no place among the session's events.
+func (r *request) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
 	s := r.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,36 +176,36 @@ func (r *request) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
 	case err != nil:
 		r.failLocked(err)
 	default:
-		r.answerLocked(f)
+		r.respondLocked(f)
 	}
 }
 
-// answerLocked handles the service's answer.
-func (r *request) answerLocked(f *lockstepv1.NodeFrame) {
+// respondLocked handles the service's response.
+func (r *request) respondLocked(f *lockstepv1.NodeFrame) {
 	if r.abandoned {
-		probe.Reached(probe.ClientAnswerBehindACancellation)
+		probe.Reached(probe.ClientResponseBehindACancellation)
 	}
 	switch {
 	case f.GetQueued() != nil && r.asksForLock():
 		r.queued = true
 		r.session.window.acknowledge(r.sequence)
-	case f.GetRefusal() != nil:
-		r.refusedLocked(f.GetRefusal())
+	case f.GetRejection() != nil:
+		r.rejectedLocked(f.GetRejection())
 	default:
-		r.decideLocked(decision{answer: f, token: Token(f.GetGranted().GetGrant().GetToken())})
+		r.decideLocked(decision{response: f, token: Token(f.GetGranted().GetGrant().GetToken())})
 	}
 }
 
-func (r *request) refusedLocked(m *lockstepv1.Refusal) {
-	s, refusal := r.session, refused(r.op, r.path, m)
+func (r *request) rejectedLocked(m *lockstepv1.Rejection) {
+	s, rejection := r.session, rejected(r.op, r.path, m)
 	switch {
 	case sessionOver(m):
-		r.decideLocked(decision{err: refusal})
-		s.endLocked(refusal)
-	case r.abandoned && r.asksForLock() && refusal.Reason != ReasonNotHeld:
+		r.decideLocked(decision{err: rejection})
+		s.endLocked(rejection)
+	case r.abandoned && r.asksForLock() && rejection.Reason != ReasonNotHeld:
 		r.decideLocked(decision{err: r.withdrawn()})
 	default:
-		r.decideLocked(decision{err: refusal})
+		r.decideLocked(decision{err: rejection})
 	}
 }
 
@@ -268,7 +268,7 @@ func (r *request) decideLocked(d decision) {
 	r.decided = true
 	r.session.window.finish(r.sequence)
 	if d.err == nil && d.token == 0 && r.asksForLock() {
-		d.err = unexpected(r.op, r.path, d.answer)
+		d.err = unexpected(r.op, r.path, d.response)
 	}
 	r.decider.decidedLocked(d)
 }
@@ -299,17 +299,17 @@ func (r *request) pendingError() *Error {
 }
 
 // window assigns the sequences of a session's changing requests and tracks acknowledgements: acked
-// is the largest n such that the answers to all sequences up to n, or to their cancellations, have
+// is the largest n such that the responses to all sequences up to n, or to their cancellations, have
 // arrived. Requests that do not fit wait in the backlog.
 type window struct {
 	acked uint64
 	last  uint64
-	// answered has bit i set if the answer to acked+1+i has arrived.
-	answered uint64
+	// responded has bit i set if the response to acked+1+i has arrived.
+	responded uint64
 	// spare lists sequences up to last that no node has executed.
 	spare   []uint64
 	backlog []*request
-	// open holds the undecided requests by sequence. A queued request stays here after its answer.
+	// open holds the undecided requests by sequence. A queued request stays here after its response.
 	open map[uint64]*request
 }
 
@@ -336,20 +336,20 @@ func (w *window) hasCapacity() bool { return len(w.spare) > 0 || w.last-w.acked 
 // giveBack returns a sequence that no node has ever executed.
 func (w *window) giveBack(sequence uint64) { w.spare = append(w.spare, sequence) }
 
-// answer records that the answer to a sequence has arrived. Repeated calls have no effect.
-func (w *window) answer(sequence uint64) {
+// respond records that the response to a sequence has arrived. Repeated calls have no effect.
+func (w *window) respond(sequence uint64) {
 	if sequence <= w.acked || sequence > w.last {
 		return
 	}
-	w.answered |= 1 << (sequence - w.acked - 1)
-	n := bits.TrailingZeros64(^w.answered)
+	w.responded |= 1 << (sequence - w.acked - 1)
+	n := bits.TrailingZeros64(^w.responded)
 	w.acked += uint64(n)
-	w.answered >>= n
+	w.responded >>= n
 }
 
-// acknowledge records that the answer to a sequence has arrived, and issues the requests that now fit.
+// acknowledge records that the response to a sequence has arrived, and issues the requests that now fit.
 func (w *window) acknowledge(sequence uint64) {
-	w.answer(sequence)
+	w.respond(sequence)
 	w.drainBacklog()
 }
 

@@ -110,13 +110,13 @@ func (s *echoStream) Write(p []byte) (int, error) {
 		}
 		if s.purpose == transport.PurposeOps {
 			must(proto.Unmarshal(frame, &s.request))
-			_ = s.out.TryEnqueueMessage(s.answer())
+			_ = s.out.TryEnqueueMessage(s.respond())
 		}
 	}
 	return len(p), nil
 }
 
-func (s *echoStream) answer() *lockstepv1.NodeFrame {
+func (s *echoStream) respond() *lockstepv1.NodeFrame {
 	s.index++
 	f := &lockstepv1.NodeFrame{Id: s.request.GetId()}
 	at := &lockstepv1.Position{Index: s.index, N: 1}

@@ -34,7 +34,7 @@ func TestProp_WindowAgreesWithSet(t *testing.T) {
 			},
 			"answer": func(t *rapid.T) {
 				s := rapid.Uint64Range(used, last+2).Draw(t, "sequence")
-				w.answer(s)
+				w.respond(s)
 				delete(open, s)
 			},
 			"": func(t *rapid.T) { require.Equal(t, acked(), w.acked) },
@@ -52,11 +52,11 @@ func TestWindowFillsAndDrains(t *testing.T) {
 	_, ok := w.take()
 	assert.False(t, ok, "the window is full")
 	for s := uint64(2); s <= maxOutstanding; s++ {
-		w.answer(s)
+		w.respond(s)
 	}
 	_, ok = w.take()
 	assert.False(t, ok, "the oldest is still unanswered")
-	w.answer(1)
+	w.respond(1)
 	assert.EqualValues(t, maxOutstanding, w.acked)
-	assert.Zero(t, w.answered)
+	assert.Zero(t, w.responded)
 }

@@ -149,7 +149,7 @@ func TestGrantsAreNotValidPastWhatWasHeard(t *testing.T) {
 		g := acquired(t, session.Lock("/a"))
 		s.with(func() {
 			s.mute = true
-			s.endGrant(s.find("/a", uint64(g.Token())), lockstepv1.EndReason_END_REASON_HOLD_ENDED)
+			s.endGrant(s.find("/a", uint64(g.Token())), lockstepv1.EndReason_END_REASON_HOLD_EXPIRED)
 			// The state cannot be fetched either.
 			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetGetSession() != nil }
 		})
@@ -166,7 +166,7 @@ func TestGrantsAreNotValidPastWhatWasHeard(t *testing.T) {
 	})
 }
 
-// The first answer is lost, and the grant has ended when the answer to the retry arrives.
+// The first response is lost, and the grant has ended when the response to the retry arrives.
 func TestGrantsOfThePastAreIgnored(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")

@@ -102,7 +102,7 @@ func (w *swarm) run(t *testing.T) {
 }
 
 func answeredAbove(w window) (n int) {
-	for b := w.answered; b != 0; b &= b - 1 {
+	for b := w.responded; b != 0; b &= b - 1 {
 		n++
 	}
 	return n

@@ -49,18 +49,18 @@ func (t LogTime) Sub(u LogTime) time.Duration { return time.Duration(t - u) }
 // Position marks a point in the history of the service's locks. Programs keep it, and give it to
 // WatchAfter to continue from there. Its contents are opaque. The zero Position precedes
 // everything.
-type Position logpos.Point
+type Position logpos.Position
 
 // Compare returns -1, 0 or +1 if p is before, equal to or after q. Both must come from the same
 // cluster.
-func (p Position) Compare(q Position) int { return logpos.Point(p).Compare(logpos.Point(q)) }
+func (p Position) Compare(q Position) int { return logpos.Position(p).Compare(logpos.Position(q)) }
 
 // Cluster returns the cluster to whose history the position belongs. It is empty without a federation.
-func (p Position) Cluster() string { return logpos.Point(p).Cluster() }
+func (p Position) Cluster() string { return logpos.Position(p).Cluster() }
 
 // String returns the position as text for ParsePosition.
 func (p Position) String() string {
-	at := logpos.Point(p)
+	at := logpos.Position(p)
 	text := strconv.FormatUint(at.Index(), 10)
 	if at.N() != ^uint32(0) {
 		text += fmt.Sprintf(".%d", at.N())
@@ -129,9 +129,9 @@ var modeNames = []string{
 // String returns the mode's name.
 func (m Mode) String() string { return nameOf(modeNames, "mode", uint8(m)) }
 
-// rights returns what a mode permits as a bit set: to read or to change, some locks below or all.
+// permissions returns what a mode permits as a bit set: to read or to change, some locks below or all.
 // An unknown mode permits nothing.
-func rights(m Mode) uint8 {
+func permissions(m Mode) uint8 {
 	const readSome, readAll, changeSome, changeAll = 1, 2, 4, 8
 	switch m {
 	case ModeIntentShared:
@@ -145,16 +145,16 @@ func rights(m Mode) uint8 {
 	case ModeExclusive:
 		return readSome | readAll | changeSome | changeAll
 	case ModePermit:
-		return 0 // permits give no right to read or change anything
+		return 0 // permits give no permission to read or change anything
 	default:
 		return 0
 	}
 }
 
-// common returns the mode with the rights that a and b share. Such a mode always exists.
+// common returns the mode with the permissions that a and b share. Such a mode always exists.
 func common(a, b Mode) Mode {
 	for m := ModeIntentShared; m <= ModeExclusive; m++ {
-		if rights(m) == rights(a)&rights(b) {
+		if permissions(m) == permissions(a)&permissions(b) {
 			return m
 		}
 	}
@@ -162,7 +162,9 @@ func common(a, b Mode) Mode {
 }
 
 // Covers reports whether m permits everything that o permits.
-func (m Mode) Covers(o Mode) bool { return rights(m)|rights(o) == rights(m) && rights(o) != 0 }
+func (m Mode) Covers(o Mode) bool {
+	return permissions(m)|permissions(o) == permissions(m) && permissions(o) != 0
+}
 
 // ParseMode parses a mode's name, or its usual abbreviation: IS, IX, S, SIX, X.
 func ParseMode(s string) (Mode, error) {

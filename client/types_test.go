@@ -61,11 +61,11 @@ func TestProp_PositionsPrintAndParse(t *testing.T) {
 // Every reason, code, kind and state of the protocol has a value and a name in this package.
 func TestEveryWireValueIsKnown(t *testing.T) {
 	for number, name := range lockstepv1.Reason_name {
-		e := refused("op", "/a", &lockstepv1.Refusal{Reason: lockstepv1.Reason(number)})
+		e := rejected("op", "/a", &lockstepv1.Rejection{Reason: lockstepv1.Reason(number)})
 		require.NotNil(t, e.Err, name)
 		assert.NotContains(t, e.Detail, "unknown reason", name)
 	}
-	assert.Contains(t, refused("op", "/a", &lockstepv1.Refusal{Reason: 999}).Detail, "unknown reason")
+	assert.Contains(t, rejected("op", "/a", &lockstepv1.Rejection{Reason: 999}).Detail, "unknown reason")
 	for number, name := range lockstepv1.Code_name {
 		what, err := classify(&lockstepv1.Problem{Code: lockstepv1.Code(number)})
 		assert.NotZero(t, what, name)

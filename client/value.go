@@ -133,7 +133,7 @@ func ForToken(t Token) ValueOption {
 
 // UntilReleased clears the value when the grant that it is written for ends: by a release, the end
 // of its hold or the end of its session.
-func UntilReleased() ValueOption { return func(o *valueOptions) { o.msg.GoesWithGrant = true } }
+func UntilReleased() ValueOption { return func(o *valueOptions) { o.msg.Ephemeral = true } }
 
 // SetValue writes the value of the held lock and returns the value's version. Empty data clears the value. The grant
 // must be exclusive. The service accepts the write only while the grant exists, so no fencing is needed.
@@ -166,7 +166,7 @@ func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) 
 //     closed.
 //   - [ErrInvalid]: an argument is invalid, or the condition of [IfVersion] is not met ([ReasonValueChanged]).
 //   - [ErrUnavailable]: no leader answered in time, or a limit is reached ([ReasonLimit]).
-//   - [ErrNotPermitted]: the client lacks the right to write the value.
+//   - [ErrNotPermitted]: the client lacks the permission to write the value.
 //   - [ErrOutcomeUnknown], [ErrSessionExpired]: the change may have taken effect.
 func (s *Session) SetValue(ctx context.Context, path string, data []byte, opts ...ValueOption) (Version, error) {
 	var version Version
@@ -216,7 +216,7 @@ func (s *Session) setValue(ctx context.Context, path string, data []byte, opts [
 
 const opWrite = "write value"
 
-// change sends a request that has no decider yet, waits for its outcome, and returns the part of its answer that get selects.
+// change sends a request that has no decider yet, waits for its outcome, and returns the part of its response that get selects.
 func change[A any](ctx context.Context, r *request, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	if ctx.Err() != nil {
 		return nil, notSent(ctx, r.op, r.path, ErrUnavailable)
@@ -224,25 +224,25 @@ func change[A any](ctx context.Context, r *request, get func(*lockstepv1.NodeFra
 	if wrong := checkString("the path", r.path); wrong != "" {
 		return nil, &Error{Op: r.op, Path: r.path, Err: ErrInvalid, Detail: wrong}
 	}
-	var answer *A
+	var response *A
 	r.decider = deciderFunc(func(d decision) {
-		answer = get(d.answer)
-		if d.err == nil && answer == nil {
-			d.err = unexpected(r.op, r.path, d.answer)
+		response = get(d.response)
+		if d.err == nil && response == nil {
+			d.err = unexpected(r.op, r.path, d.response)
 		}
 		r.notifyLocked(d.err)
 	})
 	if err := r.do(ctx); err != nil {
 		return nil, err
 	}
-	return answer, nil
+	return response, nil
 }
 
 // UpdateValue replaces the value of the lock at path by what update makes of it, atomically, and returns the new value. Empty data
 // stands for no value, in both directions. If another writer comes between, UpdateValue calls update again, so update should have
 // no other effect. It is safe for concurrent use.
 //
-// If the lock is held, for example by caches, UpdateValue waits for it, and writes as its holder. That needs the right to acquire it.
+// If the lock is held, for example by caches, UpdateValue waits for it, and writes as its holder. That needs the permission to acquire it.
 //
 // Errors:
 //   - The error of update. Nothing is written.

@@ -62,7 +62,7 @@ func TestValueIsWrittenByWhoHoldsTheLock(t *testing.T) {
 	})
 }
 
-func TestValueThatIsTooLargeIsRefused(t *testing.T) {
+func TestValueThatIsTooLargeIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{})
 		cl, _ := c.connect(t)

@@ -173,13 +173,13 @@ func (h *watchHub) openLocked() {
 	})
 }
 
-// read delivers what the node sends. It returns nil if the node refuses only this stream: the connection still works.
+// read delivers what the node sends. It returns nil if the node rejects only this stream: the connection still works.
 func (h *watchHub) read(n *conn, ch *channel) error {
 	welcome, err := ch.readWelcome()
 	if err != nil {
 		return err
 	}
-	if h.refused(ch, welcome.GetProblem()) {
+	if h.rejected(ch, welcome.GetProblem()) {
 		return nil
 	}
 	if err := h.link.cluster.noteWelcome(welcome); err != nil {
@@ -200,9 +200,9 @@ func (h *watchHub) read(n *conn, ch *channel) error {
 	}
 }
 
-// refused ends all watches if the node serves this client, but has no capacity for its watches or does not know such
+// rejected ends all watches if the node serves this client, but has no capacity for its watches or does not know such
 // streams.
-func (h *watchHub) refused(ch *channel, p *lockstepv1.Problem) bool {
+func (h *watchHub) rejected(ch *channel, p *lockstepv1.Problem) bool {
 	_, why := classify(p)
 	switch p.GetCode() { //nolint:exhaustive // the others concern the whole connection
 	case lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:

@@ -295,20 +295,20 @@ func TestWatchWithoutRoomEndsAlone(t *testing.T) {
 		grant, err := c.session(t).Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
 		s.with(func() {
-			s.refuse = func(p transport.Purpose) *lockstepv1.Problem {
+			s.reject = func(p transport.Purpose) *lockstepv1.Problem {
 				if p != transport.PurposeWatch {
 					return nil
 				}
 				return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "too many streams"}
 			}
 		})
-		refused := <-collect(t.Context(), c.Client, func(Event) {})
-		require.ErrorIs(t, refused, ReasonLimit)
-		require.ErrorContains(t, refused, "too many streams")
+		rejected := <-collect(t.Context(), c.Client, func(Event) {})
+		require.ErrorIs(t, rejected, ReasonLimit)
+		require.ErrorContains(t, rejected, "too many streams")
 		pass(time.Minute)
 		require.NoError(t, grant.Context().Err(), "the connection goes on")
 
-		s.with(func() { s.refuse = nil })
+		s.with(func() { s.reject = nil })
 		ctx, cancel := context.WithCancel(t.Context())
 		seen := 0
 		done := collect(ctx, c.Client, func(Event) { seen++ })

@@ -83,13 +83,13 @@ func BenchmarkAttacks(b *testing.B) {
 	}
 }
 
-// attacked starts a cluster with rights for the attacker, for others, and for an operator.
+// attacked starts a cluster with permissions for the attacker, for others, and for an operator.
 func attacked(b *testing.B, a attack) *harness.Cluster {
 	b.Helper()
 	c := harness.StartCluster(b, harness.Options{Redis: true, Serve: []string{"--redis-anonymous="}})
 	rules := [][]string{{"operator", "/", "admin"}, {"other", "/other", "admin"}, {"other", "/redis/0", "acquire"}}
-	if a.rights != "" {
-		rules = append(rules, []string{"hostile", "/hostile", a.rights})
+	if a.permissions != "" {
+		rules = append(rules, []string{"hostile", "/hostile", a.permissions})
 	}
 	for _, rule := range rules {
 		code, out := c.Run(b, append([]string{"acl", "allow"}, rule...)...)
@@ -97,13 +97,13 @@ func attacked(b *testing.B, a attack) *harness.Cluster {
 	}
 	code, out := c.Run(b, "policy", "/other", "--queue", "priority") // some faults need a policy
 	require.Zero(b, code, out)
-	authority, err := pki.Authority(filepath.Join(c.Data, "pki"))
+	ca, err := pki.CA(filepath.Join(c.Data, "pki"))
 	require.NoError(b, err)
 	valid := certs.Validity{Now: time.Now(), For: time.Hour}
 	for _, principal := range []string{"hostile", "other"} {
-		require.NoError(b, pki.IssueClient(authority, filepath.Join(c.Data, principal), principal, valid))
+		require.NoError(b, pki.IssueClient(ca, filepath.Join(c.Data, principal), principal, valid))
 	}
-	require.NoError(b, pki.IssueNode(authority, filepath.Join(c.Data, "hostile"), noMember, []string{"127.0.0.1"}, valid))
+	require.NoError(b, pki.IssueNode(ca, filepath.Join(c.Data, "hostile"), noMember, []string{"127.0.0.1"}, valid))
 	return c
 }
 

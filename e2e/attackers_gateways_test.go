@@ -40,7 +40,7 @@ func post(method, body string) string {
 }
 
 // newcomers takes a lock over a new HTTP connection and a new Redis connection five times a second, until stop is called. It fails if
-// one is refused, or if the leader changes.
+// one is rejected, or if the leader changes.
 func newcomers(b *testing.B, c *harness.Cluster) (stop func()) {
 	b.Helper()
 	ask := func(address, request string) string {
@@ -140,7 +140,7 @@ func (h *hostile) silentSockets() error {
 	select {}
 }
 
-// redisPipelines sends endless pipelines, which it has no right to. Every other connection tries wrong passwords instead.
+// redisPipelines sends endless pipelines, which it has no permission to. Every other connection tries wrong passwords instead.
 func (h *hostile) redisPipelines() error {
 	var sets strings.Builder
 	for i := range 50 {

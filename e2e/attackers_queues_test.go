@@ -20,15 +20,15 @@ import (
 
 // These attackers make requests that a client may make, but expensive ones, and never give anything back.
 
-// raid is a session that sends requests without waiting for the answers.
+// raid is a session that sends requests without waiting for the responses.
 type raid struct {
-	address  string
-	conn     transport.Conn
-	stream   transport.Stream
-	ids      atomic.Uint64
-	answers  atomic.Uint64
-	session  uint64
-	sequence uint64
+	address   string
+	conn      transport.Conn
+	stream    transport.Stream
+	ids       atomic.Uint64
+	responses atomic.Uint64
+	session   uint64
+	sequence  uint64
 	// acknowledges makes the requests acknowledge all answers.
 	acknowledges bool
 }
@@ -72,7 +72,7 @@ func (h *hostile) raid(address string, outers ...*lockstepv1.OpenSession_Outer) 
 		}
 		r.session = <-opened
 		if r.session == 0 {
-			time.Sleep(100 * time.Millisecond) // refused: there are enough sessions
+			time.Sleep(100 * time.Millisecond) // rejected: there are enough sessions
 		}
 		if conn.Context().Err() != nil {
 			return nil, errors.New("the node has closed the connection")
@@ -93,7 +93,7 @@ func (r *raid) read(opened chan<- uint64) {
 		if err != nil {
 			return
 		}
-		r.answers.Add(1)
+		r.responses.Add(1)
 		if f := new(lockstepv1.NodeFrame); waits && transport.DecodeMessage(payload, f) == nil {
 			opened <- f.GetSessionOpened().GetSession()
 			waits = f.GetSessionOpened() == nil
@@ -122,7 +122,7 @@ func (r *raid) header() *lockstepv1.RequestHeader {
 
 // await waits until as many answers have arrived as there were requests.
 func (r *raid) await() {
-	for r.answers.Load() < r.ids.Load() && r.conn.Context().Err() == nil {
+	for r.responses.Load() < r.ids.Load() && r.conn.Context().Err() == nil {
 		time.Sleep(10 * time.Millisecond)
 	}
 }
@@ -245,7 +245,7 @@ func (r *raid) ask(owner uint64, path string) error {
 func (r *raid) link(i int) string { return fmt.Sprintf("/hostile/%d/%04d", r.session, i) }
 
 // chain makes a chain of owners, each of which waits for the next. It returns the last one. It stays within the quota of
-// requests, because a refused request would break the chain.
+// requests, because a rejected request would break the chain.
 func (r *raid) chain(length int) (last uint64, err error) {
 	const first = 1 << 32
 	for i := 0; i < length && err == nil; i++ {
@@ -262,7 +262,7 @@ func (r *raid) chain(length int) (last uint64, err error) {
 func (h *hostile) deadlocks() error {
 	return h.raids(1, func(r *raid) error {
 		last, err := r.chain(300)    // as long as a command examines at once
-		for h.begin(); err == nil; { // the last owner is refused each time
+		for h.begin(); err == nil; { // the last owner is rejected each time
 			err = r.ask(last, r.link(0))
 		}
 		return err

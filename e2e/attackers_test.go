@@ -43,11 +43,11 @@ const (
 	harmless = "harmless"
 )
 
-// attack is what a client with a valid certificate and few rights does to others.
+// attack is what a client with a valid certificate and few permissions does to others.
 type attack struct {
 	name string
-	// rights are those of the attacker at its own prefix; none if empty.
-	rights string
+	// permissions are those of the attacker at its own prefix; none if empty.
+	permissions string
 	// run attacks until the process is killed, or returns what went wrong. If it is nil, those in together run at once.
 	run      func(h *hostile) error
 	together []string
@@ -58,24 +58,24 @@ type attack struct {
 }
 
 var attacks = []attack{
-	{name: "requests and listings", rights: "acquire,value", run: (*hostile).floods},
+	{name: "requests and listings", permissions: "acquire,value", run: (*hostile).floods},
 	{name: "random requests", run: (*hostile).random},
-	{name: "requests for deep paths", rights: "acquire", run: (*hostile).deepPaths},
-	{name: "queues and unread answers", rights: "acquire", run: (*hostile).queues},
-	{name: "large listings", rights: "acquire", run: (*hostile).listings, prepares: true},
-	{name: "states of sessions", rights: "acquire", run: (*hostile).states, prepares: true},
-	{name: "searches for deadlocks", rights: "acquire", run: (*hostile).deadlocks, prepares: true},
-	{name: "searches in nested sessions", rights: "acquire", run: (*hostile).nested, prepares: true},
+	{name: "requests for deep paths", permissions: "acquire", run: (*hostile).deepPaths},
+	{name: "queues and unread answers", permissions: "acquire", run: (*hostile).queues},
+	{name: "large listings", permissions: "acquire", run: (*hostile).listings, prepares: true},
+	{name: "states of sessions", permissions: "acquire", run: (*hostile).states, prepares: true},
+	{name: "searches for deadlocks", permissions: "acquire", run: (*hostile).deadlocks, prepares: true},
+	{name: "searches in nested sessions", permissions: "acquire", run: (*hostile).nested, prepares: true},
 	{name: "long requests", run: (*hostile).long},
-	{name: "changes of rules", rights: "admin", run: (*hostile).rules},
-	{name: "locks and values left behind", rights: "admin", run: (*hostile).leftBehind},
-	{name: "long names and labels", rights: "acquire", run: (*hostile).longNames},
-	{name: "stated ages", rights: "admin", run: (*hostile).ages},
+	{name: "changes of rules", permissions: "admin", run: (*hostile).rules},
+	{name: "locks and values left behind", permissions: "admin", run: (*hostile).leftBehind},
+	{name: "long names and labels", permissions: "acquire", run: (*hostile).longNames},
+	{name: "stated ages", permissions: "admin", run: (*hostile).ages},
 	{name: "key of a node that is no member", run: (*hostile).oldNode},
 	{name: "foreign host", run: (*hostile).foreignHost},
-	{name: "watches", rights: "acquire", run: (*hostile).watches},
-	{name: "heartbeats", rights: "acquire", run: (*hostile).heartbeats},
-	{name: "searches of the history", rights: "acquire", run: (*hostile).searches},
+	{name: "watches", permissions: "acquire", run: (*hostile).watches},
+	{name: "heartbeats", permissions: "acquire", run: (*hostile).heartbeats},
+	{name: "searches of the history", permissions: "acquire", run: (*hostile).searches},
 	{name: "handshakes", run: func(h *hostile) error { return h.handshakes("127.0.0.1") }},
 	{name: "handshakes from many addresses", run: func(h *hostile) error {
 		var hosts []string
@@ -90,10 +90,10 @@ var attacks = []attack{
 	{name: "gateway: costly bodies", run: (*hostile).costlyBodies, gateways: true},
 	{name: "gateway: silent sockets", run: (*hostile).silentSockets, gateways: true},
 	{name: "gateway: Redis pipelines", run: (*hostile).redisPipelines, gateways: true},
-	{name: "five at once", rights: "admin", together: []string{
+	{name: "five at once", permissions: "admin", together: []string{
 		"random requests", "requests for deep paths", "locks and values left behind", "watches", "handshakes",
 	}},
-	{name: "all at once", rights: "admin"},
+	{name: "all at once", permissions: "admin"},
 }
 
 // processes returns the names of the attacks that run at the same time.
@@ -184,7 +184,7 @@ func (h *hostile) client(ctx context.Context) (*client.Client, error) {
 		client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile)))
 }
 
-// floods opens sessions and lists locks as fast as the nodes take the requests, reads half of the answers, and sends
+// floods opens sessions and lists locks as fast as the nodes take the requests, reads half of the responses, and sends
 // the beginnings of large requests.
 func (h *hostile) floods() error {
 	session := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
@@ -336,13 +336,13 @@ func (h *hostile) watch(address string, watches int) {
 	}
 }
 
-// handshakes connects from all these addresses as fast as it can, without a certificate and with one of another authority.
+// handshakes connects from all these addresses as fast as it can, without a certificate and with one of another CA.
 func (h *hostile) handshakes(hosts ...string) error {
-	authority, err := certs.NewAuthority("another", certs.Validity{Now: time.Now(), For: time.Hour})
+	ca, err := certs.NewCA("another", certs.Validity{Now: time.Now(), For: time.Hour})
 	if err != nil {
 		return err
 	}
-	pair, err := authority.IssueClient("stranger", certs.Validity{Now: time.Now(), For: time.Hour})
+	pair, err := ca.IssueClient("stranger", certs.Validity{Now: time.Now(), For: time.Hour})
 	if err != nil {
 		return err
 	}
@@ -355,7 +355,7 @@ func (h *hostile) handshakes(hosts ...string) error {
 	dialers := max(len(hosts), 60)
 	if attackersTransport() != transport.QUIC {
 		h.sockets(dialers, hosts, func(i int, socket net.Conn) {
-			_, _ = io.Copy(io.Discard, tls.Client(socket, []*tls.Config{wrong, none}[i%2])) // until it is refused
+			_, _ = io.Copy(io.Discard, tls.Client(socket, []*tls.Config{wrong, none}[i%2])) // until it is rejected
 		})
 		select {}
 	}
@@ -373,7 +373,7 @@ func (h *hostile) handshakes(hosts ...string) error {
 			for {
 				for _, as := range []*tls.Config{wrong, none} {
 					if conn, err := from.Dial(context.Background(), to, as, nil); err == nil {
-						_ = conn.CloseWithError(0, "") // it is refused anyway
+						_ = conn.CloseWithError(0, "") // it is rejected anyway
 					}
 				}
 			}

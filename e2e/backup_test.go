@@ -155,7 +155,7 @@ func TestNodesWriteBackups(t *testing.T) {
 	harness.Eventually(t, "a look at the newest backup before it is removed, too", func() bool {
 		files := written()
 		code, out = harness.RunLockstepd(t, "backup", "inspect", files[len(files)-1])
-		return code == 0 && strings.Contains(out, "Rights: 0 rules, 1 quota, 0 revocations.")
+		return code == 0 && strings.Contains(out, "Permissions: 0 rules, 1 quota, 0 revocations.")
 	})
 	code, out = c.Run(t, "status")
 	require.Zero(t, code, out)
@@ -214,7 +214,7 @@ func TestEmptyNodesWaitBesideTracesOfTheirCluster(t *testing.T) {
 			}
 			restart := func() {
 				witness.Start(t)
-				harness.Eventually(t, "all nodes to serve", func() bool { // the harness's own client refuses a new cluster
+				harness.Eventually(t, "all nodes to serve", func() bool { // the harness's own client rejects a new cluster
 					code, out := c.Run(t, "status", "--wait", "10s")
 					return code == 0 && strings.Count(out, "follower") == 2
 				})

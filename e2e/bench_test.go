@@ -19,15 +19,15 @@ func benchMeasures(t *testing.T, c *harness.Cluster) {
 	require.Equal(t, 0, code, out)
 	var got struct {
 		Rows []struct {
-			PairsPerSecond float64 `json:"pairs_per_second"`
-			AcquireP50     int64   `json:"acquire_p50_ns"`
+			CyclesPerSecond float64 `json:"cycles_per_second"`
+			AcquireP50      int64   `json:"acquire_p50_ns"`
 		}
 	}
 	_, document, _ := strings.Cut(out, "{") // progress messages come before the document
 	require.NoError(t, json.Unmarshal([]byte("{"+document), &got), out)
 	require.Len(t, got.Rows, 2)
 	for _, r := range got.Rows {
-		assert.Positive(t, r.PairsPerSecond)
+		assert.Positive(t, r.CyclesPerSecond)
 		assert.Positive(t, r.AcquireP50)
 	}
 }

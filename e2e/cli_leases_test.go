@@ -36,10 +36,10 @@ func TestCommandsShowAndFreeLeases(t *testing.T) {
 }
 
 func (s *leaseScene) clientOf(t *testing.T, principal string) *client.Client {
-	authority, err := pki.Authority(filepath.Join(s.Data, "pki"))
+	ca, err := pki.CA(filepath.Join(s.Data, "pki"))
 	require.NoError(t, err)
 	dir := filepath.Join(s.Data, principal)
-	require.NoError(t, pki.IssueClient(authority, dir, principal, certs.Validity{Now: time.Now(), For: time.Hour}))
+	require.NoError(t, pki.IssueClient(ca, dir, principal, certs.Validity{Now: time.Now(), For: time.Hour}))
 	return s.Client(t,
 		client.WithTLSFiles(filepath.Join(dir, pki.CAFile), filepath.Join(dir, pki.ClientFile), filepath.Join(dir, pki.ClientKeyFile)))
 }
@@ -71,7 +71,7 @@ func (s *leaseScene) list(t *testing.T) {
 	s.says(t, "sessions", 0, `1 +HOLDS +curl +web +1h +1 +in 5\dm`, `2 +HOLDS +curl +web +none +1 +when released`, `web +0 +2 `)
 	s.says(t, "sessions /web/timed --stale -1s", 0, `ENDS\n +1 +HOLDS .* in `)
 	s.says(t, "sessions --no-leases", 0, `No session is open`)
-	s.says(t, "explain /web/timed", 0, `lease 1, .*\n.*ends in 5\dm\w* unless it is extended`, `--force --token .* refuse further`)
+	s.says(t, "explain /web/timed", 0, `lease 1, .*\n.*ends in 5\dm\w* unless it is extended`, `--force --token .* reject further`)
 	s.says(t, "explain /web", 0, `curl \(lease 2\) .* principal web.*\n.* has no TTL`, `release /web/endless --force --now`)
 	s.says(t, "top --once", 0, `0 sessions · 2 leases`, `in 5\dm\w* +lease 1 \(curl\)`)
 	s.says(t, "status", 0, `0 sessions, 2 leases`)
@@ -133,10 +133,10 @@ func (s *leaseScene) audit(t *testing.T) {
 	require.ErrorIs(t, stranger.Lease(l.Secret()).Release(t.Context()), client.ErrNotPermitted)
 	require.NoError(t, s.Client(t).Lease(l.Secret()).Release(t.Context()))
 	harness.Eventually(t, "the records to be written", func() bool {
-		return len(history(t, s.Cluster, "/web/passed").Records) == 2 && len(history(t, s.Cluster, "--action", "refused").Records) == 2
+		return len(history(t, s.Cluster, "/web/passed").Records) == 2 && len(history(t, s.Cluster, "--action", "rejected").Records) == 2
 	})
 	s.says(t, "history /web", 0, `released, held by +/web/passed +web +lease \d+ \(curl\) .* by operator`, `broken.* lease 2 \(curl\)`)
-	s.says(t, "history --principal stranger", 0, `refused +/web/more +stranger`, `refused +- +stranger`)
+	s.says(t, "history --principal stranger", 0, `rejected +/web/more +stranger`, `rejected +- +stranger`)
 }
 
 func (s *leaseScene) restore(t *testing.T) {

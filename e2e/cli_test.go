@@ -161,7 +161,7 @@ func listings(t *testing.T, c *harness.Cluster) {
 	})
 	code, out = c.Run(t, "locks", "/cli/list", "-o", "json")
 	require.Equal(t, 0, code, out)
-	var answer struct {
+	var response struct {
 		Locks []struct {
 			Path, State string
 			Waiters     int
@@ -172,13 +172,13 @@ func listings(t *testing.T, c *harness.Cluster) {
 		}
 		Read struct{ Linearizable bool }
 	}
-	require.NoError(t, json.Unmarshal([]byte(out), &answer), out)
-	require.Len(t, answer.Locks, 1)
-	assert.Equal(t, "/cli/list/a", answer.Locks[0].Path)
-	assert.Equal(t, "QUEUED", answer.Locks[0].State)
-	assert.Equal(t, 1, answer.Locks[0].Waiters)
-	assert.Equal(t, "exclusive", answer.Locks[0].Holders[0].Mode)
-	assert.True(t, answer.Read.Linearizable)
+	require.NoError(t, json.Unmarshal([]byte(out), &response), out)
+	require.Len(t, response.Locks, 1)
+	assert.Equal(t, "/cli/list/a", response.Locks[0].Path)
+	assert.Equal(t, "QUEUED", response.Locks[0].State)
+	assert.Equal(t, 1, response.Locks[0].Waiters)
+	assert.Equal(t, "exclusive", response.Locks[0].Holders[0].Mode)
+	assert.True(t, response.Read.Linearizable)
 
 	_, out = c.Run(t, "sessions", "/cli/list", "-o", "yaml")
 	assert.Equal(t, 2, strings.Count(out, "- session:"), out)
@@ -317,16 +317,16 @@ func interruptedWhileWaiting(t *testing.T, c *harness.Cluster) {
 	held.Wait(t)
 }
 
-// stranger checks that a client with a certificate of another authority is refused with a clear
+// stranger checks that a client with a certificate of another CA is rejected with a clear
 // message.
 func stranger(t *testing.T, c *harness.Cluster) {
 	dir := t.TempDir()
 	valid := certs.Validity{Now: time.Now(), For: time.Hour}
 	require.NoError(t, pki.Init(filepath.Join(dir, "pki"), "dev", valid))
-	a, err := pki.Authority(filepath.Join(dir, "pki"))
+	a, err := pki.CA(filepath.Join(dir, "pki"))
 	require.NoError(t, err)
 	require.NoError(t, pki.IssueClient(a, dir, "mallory", valid))
-	// The client has the real authority's certificate, so it accepts the nodes.
+	// The client has the real CA's certificate, so it accepts the nodes.
 	ca := filepath.Join(c.Data, "client", "ca.pem")
 	code, out := c.Run(t, "lock", "/cli/stranger", "--timeout", "5s", "--ca", ca,
 		"--cert", filepath.Join(dir, "client.pem"), "--key", filepath.Join(dir, "client-key.pem"), "--", "true")
@@ -339,7 +339,7 @@ func stranger(t *testing.T, c *harness.Cluster) {
 
 // expiring checks that a job says when no job will get a lock any more.
 func expiring(t *testing.T, c *harness.Cluster) {
-	a, err := pki.Authority(filepath.Join(c.Data, "pki"))
+	a, err := pki.CA(filepath.Join(c.Data, "pki"))
 	require.NoError(t, err)
 	dir := t.TempDir()
 	require.NoError(t, pki.IssueClient(a, dir, "cron", certs.Validity{Now: time.Now(), For: 5*time.Hour + time.Minute}))

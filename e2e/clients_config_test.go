@@ -24,7 +24,7 @@ lockstepd certs init --dir pki --cluster orders
 long="$(printf 'long name %.0s' {1..12})end"
 odd="it's \"é😀\": ${long// /  #}"
 for dir in shop "$long" "$odd"; do
-  lockstepd certs client shop --authority pki --dir "$dir" --endpoints '10.0.0.1:7411,[::1]:7412'
+  lockstepd certs client shop --ca-dir pki --dir "$dir" --endpoints '10.0.0.1:7411,[::1]:7412'
 done
 add() { lockstep config add "$1" --endpoints "$2" --ca "$3/ca.pem" --cert "$3/client.pem" --key "$3/client-key.pem" "${@:4}"; }
 export HOME=$PWD/home XDG_CONFIG_HOME=
@@ -71,7 +71,7 @@ type clientFinding struct {
 	OnlyEndpoints                 bool
 }
 
-func drawClientSetting(rng *rand.Rand, dir string) (s clientSetting) {
+func generateClientSetting(rng *rand.Rand, dir string) (s clientSetting) {
 	oneIn := func(n int, values ...string) string {
 		if rng.IntN(n) > 0 {
 			return ""
@@ -85,8 +85,9 @@ func drawClientSetting(rng *rand.Rand, dir string) (s clientSetting) {
 	s.Dir = oneIn(1, "@/checkout", "@/pki")
 	s.Env = map[string]string{
 		"HOME": oneIn(2, "@/home"), "XDG_CONFIG_HOME": oneIn(4, "@/xdg", "../xdg"),
-		clientconfig.EnvEndpoints: oneIn(4, "e:1", " e:1, ,f:2", "no-port"), clientconfig.EnvData: oneIn(4, "@/other", "../checkout/data", "absent"),
-		clientconfig.EnvCluster: oneIn(4, "orders", "123", "billing"), clientconfig.EnvConfig: oneIn(4, files...),
+		clientconfig.EnvEndpoints: oneIn(4, "e:1", " e:1, ,f:2", "no-port"),
+		clientconfig.EnvData:      oneIn(4, "@/other", "../checkout/data", "absent"),
+		clientconfig.EnvCluster:   oneIn(4, "orders", "123", "billing"), clientconfig.EnvConfig: oneIn(4, files...),
 		clientconfig.EnvCA: "", clientconfig.EnvCert: "", clientconfig.EnvKey: "",
 		clientconfig.EnvServerName: oneIn(8, "a.example", "b", "no name"), clientconfig.EnvOnlyEndpoints: oneIn(8, "true", "false", "yes"),
 	}
@@ -141,7 +142,7 @@ func clientsFindWhatGoFinds(t *testing.T, all []installedClient) {
 	require.NotEmpty(t, edited)
 	settings, rng := make([]clientSetting, 500), rand.New(rand.NewPCG(1, 0))
 	for i := range settings {
-		settings[i] = drawClientSetting(rng, dir)
+		settings[i] = generateClientSetting(rng, dir)
 		if i < len(edited) {
 			settings[i] = clientSetting{Dir: dir, Env: map[string]string{clientconfig.EnvConfig: edited[i]}}
 		}

@@ -224,7 +224,7 @@ func clientsGiveUpWithoutAQuorum(t *testing.T, all []installedClient) {
 	}
 }
 
-// clientsGetThroughWhileBusy uses up the quota of requests. A node then refuses GetStatus, but still extends and releases.
+// clientsGetThroughWhileBusy uses up the quota of requests. A node then rejects GetStatus, but still extends and releases.
 func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
 	t.Helper()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
@@ -244,9 +244,9 @@ func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
 		go func() {
 			url := "https://:" + password + "@" + c.Nodes[0].Address + "/lockstep.v1.ClusterService/GetStatus"
 			for ; t.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
-				if answer, err := rival.Post(url, "application/json", strings.NewReader("{}")); err == nil {
-					_, _ = io.Copy(io.Discard, answer.Body)
-					_ = answer.Body.Close()
+				if response, err := rival.Post(url, "application/json", strings.NewReader("{}")); err == nil {
+					_, _ = io.Copy(io.Discard, response.Body)
+					_ = response.Body.Close()
 				}
 			}
 		}()

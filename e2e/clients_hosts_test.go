@@ -138,13 +138,13 @@ func awaitListener(t *testing.T, address string) {
 func getRepeatedly(url string, times int) error {
 	caller := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
 	for range times {
-		answer, err := caller.Get(url)
+		response, err := caller.Get(url)
 		if err != nil {
 			return err
 		}
-		answer.Body.Close()
-		if answer.StatusCode != http.StatusOK {
-			return errors.New(answer.Status)
+		response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			return errors.New(response.Status)
 		}
 	}
 	return nil

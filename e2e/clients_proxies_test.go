@@ -88,7 +88,7 @@ func TestGoClientStaysBehindAnIngress(t *testing.T) {
 	testenv.Slow(t, "needs HAProxy")
 	c := harness.StartCluster(t, harness.Options{Before: func(c *harness.Cluster) {
 		for _, n := range c.Nodes {
-			clientScript(t, c.Layout().NodeDir(n.Name), "lockstepd certs renew . --host locks.example.com --authority "+c.Layout().PKI())
+			clientScript(t, c.Layout().NodeDir(n.Name), "lockstepd certs renew . --host locks.example.com --ca-dir "+c.Layout().PKI())
 		}
 	}})
 	leader := c.WaitLeader(t)
@@ -153,7 +153,7 @@ func clientsBearLostAndRepeatedRequests(t *testing.T, all []installedClient) {
 			ctx, cancel := context.WithTimeout(r.Context(), time.Duration(n%13)*10*time.Millisecond)
 			defer cancel()
 			forward(ctx, w)
-		case n%11 == 0: // the answer is lost
+		case n%11 == 0: // the response is lost
 			forward(r.Context(), httptest.NewRecorder())
 			panic(http.ErrAbortHandler)
 		case n%17 == 0: // the request comes after its repetition

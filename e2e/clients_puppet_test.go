@@ -52,7 +52,7 @@ func startRole(t *testing.T, c *harness.Cluster, role string, args ...string) *h
 	return harness.Start(t, harness.Command{Path: self, Args: args, Env: []string{envRole + "=" + role, "LOCKSTEP_DATA=" + c.Data}})
 }
 
-// begin sends a call, in which a segment that begins with @ stands for the language. It returns a function that checks how the answer
+// begin sends a call, in which a segment that begins with @ stands for the language. It returns a function that checks how the response
 // begins, and returns its rest.
 func (p *puppet) begin(call string) (expect func(prefix string) string) {
 	p.calls++

@@ -32,7 +32,7 @@ func callRecipe(ctx context.Context, c *client.Client, call string) string {
 	var err error
 	switch verb {
 	case "allow":
-		window, _ := time.ParseDuration(argument + "s") // Allow refuses 0
+		window, _ := time.ParseDuration(argument + "s") // Allow rejects 0
 		result, err = ratelimit.New(c, path, 3, window).Allow(ctx, 1)
 	case "retry":
 		result, err = once.Do(ctx, c, path, argument, job, once.WithRetry())
@@ -81,9 +81,9 @@ func clientsShareRecordsAndRates(t *testing.T, c *harness.Cluster, all []install
 
 // recordsAfterHardCases returns the outcomes of calls on full and damaged records, and then those records.
 func recordsAfterHardCases(t *testing.T, c *client.Client, call recipeCaller) []string {
-	const header = "lockstep ticks 1\n"
+	const header = "lockstep runs 1\n"
 	full := header + "done 9000-01-01T00:00:00Z h\n"
-	for year := 2001; year < 2000+once.MaxTicks; year++ {
+	for year := 2001; year < 2000+once.MaxRuns; year++ {
 		full += fmt.Sprintf("done %d-01-01T00:00:00Z h\n", year)
 	}
 	var calls []string

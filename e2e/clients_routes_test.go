@@ -27,7 +27,7 @@ func TestClientsInAFederation(t *testing.T) {
 		f := harness.StartFederation(t, harness.Options{Nodes: 1}, "a", "b", "c")
 		t.Run("calls", func(t *testing.T) { clientsAreRedirectedOnce(t, all, f) })
 		t.Run("slots", func(t *testing.T) { clientsKnowTheSlots(t, all, f) })
-		t.Run("nested", func(t *testing.T) { clientsRefuseHiddenDeadlocks(t, all, f) })
+		t.Run("nested", func(t *testing.T) { clientsRejectHiddenDeadlocks(t, all, f) })
 		t.Run("moving", func(t *testing.T) { clientsWaitForAMove(t, all, f) })
 		t.Run("watches", func(t *testing.T) { clientsWatchAllClusters(t, all, f) })
 		t.Run("old table", func(t *testing.T) { clientsHealAnOldTable(t, all, f) })
@@ -98,17 +98,17 @@ func clientsKnowTheSlots(t *testing.T, all []installedClient, f harness.Federati
 			p.must(fmt.Sprintf("lock 0 /slots/%d /slots/items{%[1]d}", i))
 		}
 		require.LessOrEqual(t, p.redirects(), 1)
-		p.begin("lock inf /slots/1 /slots/2")("Refused apart")
-		p.begin("lock inf /slots")("Refused spread")
+		p.begin("lock inf /slots/1 /slots/2")("Rejected cross_shard")
+		p.begin("lock inf /slots")("Rejected spread")
 	}
 }
 
-func clientsRefuseHiddenDeadlocks(t *testing.T, all []installedClient, f harness.Federation) {
+func clientsRejectHiddenDeadlocks(t *testing.T, all []installedClient, f harness.Federation) {
 	moveRange(t, f, "/inner", "b")
 	puppets := startPuppets(t, all, f["a"])
 	for _, p := range puppets {
-		p.begin("nested /outer inf /inner")("Refused apart")
-		p.begin("lock inf /outer /inner")("Refused apart")
+		p.begin("nested /outer inf /inner")("Rejected cross_shard")
+		p.begin("lock inf /outer /inner")("Rejected cross_shard")
 		p.must("nested /outer 5 /inner")
 		p.must("nested /inner inf /inner/x")
 	}
@@ -185,7 +185,7 @@ func clientsWatchAllClusters(t *testing.T, all []installedClient, f harness.Fede
 		p.must("get /watched/7")
 	}
 	f["a"].Must(t, "routes", "balance", "/watched")
-	for _, p := range late { // their tables have all slots at c, which refuses nothing and lists its own part
+	for _, p := range late { // their tables have all slots at c, which rejects nothing and lists its own part
 		p.begin("watch /watched")
 		p.Line(t, "watch /watched current")
 		require.Len(t, p.watched("/watched"), sizes["/watched"], p.language)

@@ -40,9 +40,9 @@ func TestClients(t *testing.T) {
 	t.Run("unreliable proxy", func(t *testing.T) { clientsBearLostAndRepeatedRequests(t, all) })
 	t.Run("equal watches", func(t *testing.T) { clientsShareEqualWatches(t, all) })
 	t.Run("organisation", func(t *testing.T) {
-		withEachAuthority(t, func(t *testing.T, o organisation) {
+		withEachCA(t, func(t *testing.T, o organisation) {
 			t.Helper()
-			o.replacesItsAuthority(t, all)
+			o.replacesItsCA(t, all)
 		})
 	})
 	t.Run("impostor", func(t *testing.T) { clientsIgnoreTheCommonName(t, all) })

@@ -17,7 +17,7 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// TestFirstProcessOfAContainer runs a node as process 1, as a user without rights. The kernel ignores
+// TestFirstProcessOfAContainer runs a node as process 1, as a user without permissions. The kernel ignores
 // signals that such a process does not handle, and makes it the parent of all orphans.
 func TestFirstProcessOfAContainer(t *testing.T) {
 	t.Parallel()
@@ -99,7 +99,7 @@ func TestNodesThatMove(t *testing.T) {
 	}
 	pki, client := filepath.Join(dir, "pki"), filepath.Join(dir, "client")
 	must("lockstepd", "certs", "init", "--dir", pki)
-	must("lockstepd", "certs", "client", "operator", "--authority", pki, "--dir", client, "--endpoints", strings.Join(members, ","))
+	must("lockstepd", "certs", "client", "operator", "--ca-dir", pki, "--dir", client, "--endpoints", strings.Join(members, ","))
 	serve := func(name string) *harness.Process {
 		own := filepath.Join(dir, name)
 		var list []string
@@ -117,7 +117,7 @@ func TestNodesThatMove(t *testing.T) {
 	}
 	nodes := map[string]*harness.Process{}
 	for _, name := range names {
-		must("lockstepd", "certs", "node", name, "--authority", pki, "--dir", filepath.Join(dir, name))
+		must("lockstepd", "certs", "node", name, "--ca-dir", pki, "--dir", filepath.Join(dir, name))
 		nodes[name] = serve(name)
 	}
 	lock()

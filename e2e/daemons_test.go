@@ -18,7 +18,7 @@ import (
 )
 
 // A command starts a daemon, as a deployment restarts a CI runner. The daemon keeps the command's environment, but does not
-// run under its lock: neither may it go on without the lock, nor is it refused as if it waited for itself.
+// run under its lock: neither may it go on without the lock, nor is it rejected as if it waited for itself.
 func daemonsRunUnderNoLock(t *testing.T, c *harness.Cluster) {
 	testenv.Binary(t, "setsid")
 	lockstep, dir := harness.Binary(t, "lockstep"), t.TempDir()
@@ -43,7 +43,7 @@ touch done
 			`do sleep 0.05; done; echo running; until [ -e over ]; do sleep 0.05; done`, "sh", dir, lockstep)
 	deploys.Line(t, "running")
 	require.NoError(t, os.WriteFile(file("during"), nil, 0o600))
-	harness.Eventually(t, "a refusal", func() bool { return contains(read("said"), "during") })
+	harness.Eventually(t, "a rejection", func() bool { return contains(read("said"), "during") })
 	assert.Contains(t, read("said"), "during 75\n")
 	require.NoError(t, os.WriteFile(file("over"), nil, 0o600))
 	assert.Zero(t, deploys.Wait(t), deploys.Output())

@@ -36,7 +36,7 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 	written, err := os.ReadFile(filepath.Join(data, "client", "http"))
 	require.NoError(t, err)
 	api := strings.TrimSpace(string(written))
-	t.Run("other sites are refused", func(t *testing.T) {
+	t.Run("other sites are rejected", func(t *testing.T) {
 		curl := testenv.Binary(t, "curl")
 		for _, header := range []string{"Host: rebound.example.com", "Origin: https://example.com", "Origin: " + api} {
 			out, _ := exec.Command(curl, "-si", "-H", header, "-H", "Connection: Origin", "-X", "LOCK", "-d", `{"ID":"1"}`, api+"/x").Output()

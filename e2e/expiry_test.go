@@ -66,7 +66,7 @@ func waitBehind(t *testing.T, c *harness.Cluster, path string) (<-chan granted, 
 }
 
 // TestClientStopped stops a client for longer than its TTL. When the client resumes, it no longer
-// considers its grant valid, and the fence refuses its late write.
+// considers its grant valid, and the fence rejects its late write.
 func TestClientStopped(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
 	r := startResource(t)
@@ -84,7 +84,7 @@ func TestClientStopped(t *testing.T) {
 
 	assert.Equal(t, "false", p.Line(t, "woke held="), "it valid when it woke up")
 	p.Send("write")
-	answer := p.Line(t, "wrote held=false answer=")
-	assert.Contains(t, answer, "409", "the late write with token %s", old)
+	response := p.Line(t, "wrote held=false answer=")
+	assert.Contains(t, response, "409", "the late write with token %s", old)
 	assert.Equal(t, "new", r.content(), "the late write changed the resource")
 }

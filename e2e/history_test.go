@@ -50,8 +50,8 @@ func TestHistoryNamesWhoBrokeALock(t *testing.T) {
 	c.WaitServing(t, c.Nodes...)
 	code, out = c.Run(t, "acl", "allow", "*", "/", "admin")
 	require.Zero(t, code, out)
-	harness.Eventually(t, "the history to say who changed rights, and on which machine", func() bool {
-		_, out := c.Run(t, "history", "--action", "rights-set")
+	harness.Eventually(t, "the history to say who changed permissions, and on which machine", func() bool {
+		_, out := c.Run(t, "history", "--action", "permissions-set")
 		return strings.Contains(out, "] acl ")
 	})
 	down = c.Followers(c.WaitLeader(t))[0]

@@ -140,7 +140,7 @@ func ownPair(b *testing.B, c *harness.Cluster, path string) func() error {
 // leaseConn is a kept connection to the LeaseService.
 type leaseConn struct {
 	*tls.Conn
-	answers *bufio.Reader
+	responses *bufio.Reader
 }
 
 func dialLeases(tb testing.TB, c *harness.Cluster, n *harness.Node) leaseConn {
@@ -157,7 +157,7 @@ func dialLeases(tb testing.TB, c *harness.Cluster, n *harness.Node) leaseConn {
 func (c leaseConn) post(method, body string) ([]byte, error) {
 	_, _ = fmt.Fprintf(c, "POST /lockstep.v1.LeaseService/%s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: bench\r\nAccept: */*\r\n"+
 		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", method, len(body), body) // reading fails, too
-	return bodyOf(http.ReadResponse(c.answers, nil))
+	return bodyOf(http.ReadResponse(c.responses, nil))
 }
 
 // poster calls a method of the LeaseService.

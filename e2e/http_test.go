@@ -22,7 +22,7 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// curlAcquire asks for a shared lock, and returns the headers and the body of the answer.
+// curlAcquire asks for a shared lock, and returns the headers and the body of the response.
 func curlAcquire(address string, args ...string) string {
 	args = append(args, "-si", address+"/lockstep.v1.LeaseService/Acquire", "-d", `{"path":"/curl","mode":"MODE_SHARED"}`)
 	out, _ := exec.Command("curl", args...).CombinedOutput()
@@ -99,14 +99,14 @@ func locksItsState(t *testing.T, name string) {
 	crashes.Line(t, "Do you want to perform")
 	crashes.Kill(t)
 	run(1, "force-unlock", "-force", "00000000-0000-0000-0000-000000000000")
-	refused := run(1, "plan").Output()
+	rejected := run(1, "plan").Output()
 	waits := start("plan", "-lock-timeout=1m")
 	if name == "tofu" {
-		require.Contains(t, refused, "OperationTypeApply")
-		_, id, _ := strings.Cut(refused, "  ID:")
+		require.Contains(t, rejected, "OperationTypeApply")
+		_, id, _ := strings.Cut(rejected, "  ID:")
 		run(0, "force-unlock", "-force", strings.Fields(id)[0])
 	} else { // its "Lock Info" describes its own request
-		require.Contains(t, refused, "already locked")
+		require.Contains(t, rejected, "already locked")
 		require.Contains(t, operating(t, c)(0, "locks /terraform/prod"), "Terraform of")
 		operating(t, c)(0, "release /terraform/prod/#state --force --now")
 	}

@@ -143,7 +143,7 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 	documented := regexp.MustCompile(`lockstep_\S+\.deb`).FindString(page) // this build may have another version or processor
 	require.NoError(t, os.Link(built, filepath.Join(lab, documented)))
 	m := startMachine(t, lab)
-	m.run(t, "dpkg-deb --extract lockstep_*.deb /tmp/admin") // the machine of the authority
+	m.run(t, "dpkg-deb --extract lockstep_*.deb /tmp/admin") // the machine of the CA
 	certificates := block(t, page, "## A production cluster", "sh")
 	m.run(t, "PATH=$PATH:/tmp/admin/usr/bin\n"+certificates)
 

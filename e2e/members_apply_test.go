@@ -26,7 +26,7 @@ func TestMembersApply(t *testing.T) {
 		}
 		return args
 	}
-	refuses := func(want int, says string, args ...string) {
+	rejects := func(want int, says string, args ...string) {
 		code, out := c.Run(t, args...)
 		require.Equal(t, want, code, out)
 		require.Contains(t, out, says)
@@ -36,11 +36,11 @@ func TestMembersApply(t *testing.T) {
 		return harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: args}).Wait(t) == 0
 	}
 	c.Must(t, "set", "/config", "precious")
-	refuses(64, "the voters are missing", apply()...)
-	refuses(64, "repeats a name", apply(n1, n1)...)
-	refuses(75, "none of the current voters", apply(n4)...)
-	refuses(75, "set-address", append(apply(n1, n4), "n2=127.0.0.1:1")...)
-	refuses(75, "--yes", apply(n1)...)
+	rejects(64, "the voters are missing", apply()...)
+	rejects(64, "repeats a name", apply(n1, n1)...)
+	rejects(75, "none of the current voters", apply(n4)...)
+	rejects(75, "set-address", append(apply(n1, n4), "n2=127.0.0.1:1")...)
+	rejects(75, "--yes", apply(n1)...)
 	require.Len(t, members(t, c), 3)
 
 	// Only a member that runs on an empty disk loses its old one.
@@ -48,7 +48,7 @@ func TestMembersApply(t *testing.T) {
 	n3.Kill(t)
 	require.Contains(t, c.Must(t, apply(n1, n2, n3)...), "n3 does not answer")
 	require.Equal(t, disk, members(t, c)[n3.Name].Disk)
-	refuses(75, "no voter was removed", append(apply(n1, n3), "--yes")...)
+	rejects(75, "no voter was removed", append(apply(n1, n3), "--yes")...)
 	require.False(t, mayStop(n1, "1s"))
 	c.Wipe(t, n3)
 	n3.Start(t)

@@ -235,7 +235,7 @@ func TestEveryChangeOfTheMembersIsRecorded(t *testing.T) {
 	})
 }
 
-// A node with a certificate of another authority runs, but no member can connect to it. The command that waits for it
+// A node with a certificate of another CA runs, but no member can connect to it. The command that waits for it
 // says so.
 func TestAddingAStrangerSaysWhyItWaits(t *testing.T) {
 	t.Parallel()
@@ -244,13 +244,13 @@ func TestAddingAStrangerSaysWhyItWaits(t *testing.T) {
 	stranger := c.Spare(t)
 	other, valid := t.TempDir(), certs.Validity{Now: time.Now(), For: time.Hour}
 	require.NoError(t, pki.Init(other, "other", valid))
-	authority, err := pki.Authority(other)
+	ca, err := pki.CA(other)
 	require.NoError(t, err)
 	folder := filepath.Join(c.Data, stranger.Name)
 	for _, name := range []string{pki.CAFile, pki.NodeFile, pki.NodeKeyFile} {
 		require.NoError(t, os.Remove(filepath.Join(folder, name)))
 	}
-	require.NoError(t, pki.IssueNode(authority, folder, stranger.Name, nil, valid))
+	require.NoError(t, pki.IssueNode(ca, folder, stranger.Name, nil, valid))
 	stranger.Start(t)
 	add := c.CLI(t, "members", "add", stranger.Name, stranger.Address)
 	assert.Contains(t, add.Line(t, "n2 is running, but cannot join"), "unknown certificate authority")

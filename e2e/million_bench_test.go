@@ -25,7 +25,7 @@ const envLocks = "LOCKSTEP_E2E_LOCKS"
 // enough is how many requests each part of BenchmarkMillionLocks measures at least.
 const enough = 20_000
 
-// BenchmarkMillionLocks measures how long a client waits for the answers to its acquires and releases while others
+// BenchmarkMillionLocks measures how long a client waits for the responses to its acquires and releases while others
 // hold a million locks: before and during backups with `lockstep backup save`, and while a node that has lost its disk
 // is replaced. It also measures how long a backup and the replacement take.
 func BenchmarkMillionLocks(b *testing.B) {

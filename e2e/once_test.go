@@ -24,17 +24,17 @@ func exits(t *testing.T, c *harness.Cluster, code int, output string, args ...st
 	assert.Regexp(t, output, out, args)
 }
 
-// dailyFromNow returns a schedule whose nearest tick is this minute, and that tick.
-func dailyFromNow() (expression, tick string) {
+// dailyFromNow returns a schedule whose nearest time is this minute, and its run ID.
+func dailyFromNow() (expression, runID string) {
 	now := time.Now().UTC().Truncate(time.Minute)
 	return now.Format("4 15 * * *"), now.Format(time.RFC3339)
 }
 
-func TestOnceRefuses(t *testing.T) {
+func TestOnceRejects(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	for flags, message := range map[string]string{
-		"--once=":                                        "invalid tick",
+		"--once=":                                        "invalid run ID",
 		"--retry":                                        "needs --once",
 		"--once=1,--once-per=@daily":                     "choose one",
 		"--once=1,--time-zone=UTC":                       "needs --once-per",
@@ -51,8 +51,8 @@ func TestOnceRefuses(t *testing.T) {
 
 	exits(t, c, 127, "not found", "lock", "/job", "--once", "1", "--", "no-such-program")
 	exits(t, c, 1, "^$", "lock", "/job", "--once", "1", "--", "false")
-	exits(t, c, 65, "has run and failed", "lock", "/job", "--once", "1", "--skip", "--", "true")
-	exits(t, c, 0, "^1$", "lock", "/job", "shared:/a", "--once", "1", "--retry", "--", "printenv", "LOCKSTEP_TICK")
+	exits(t, c, 65, "has failed", "lock", "/job", "--once", "1", "--skip", "--", "true")
+	exits(t, c, 0, "^1$", "lock", "/job", "shared:/a", "--once", "1", "--retry", "--", "printenv", "LOCKSTEP_RUN_ID")
 
 	_, err := c.Client(t).Acquire(t.Context(), "/job") // an overrun
 	require.NoError(t, err)
@@ -60,7 +60,7 @@ func TestOnceRefuses(t *testing.T) {
 	exits(t, c, 75, "has not run", "lock", "/job", "--once-per", "*/6 * * * * *", "--time-zone", "UTC", "--", "true")
 
 	exits(t, c, 0, "", "set", "/config", "100")
-	exits(t, c, 65, "not a record of ticks", "lock", "/config", "--once", "1", "--", "true")
+	exits(t, c, 65, "not a record of run IDs", "lock", "/config", "--once", "1", "--", "true")
 	exits(t, c, 0, "^100$", "get", "/config")
 }
 
@@ -97,7 +97,7 @@ func TestOnceAndFollowOutliveAnOutage(t *testing.T) {
 	follower := c.CLI(t, "get", "/job", "--follow", "-o", "json")
 	assert.Equal(t, "null}", follower.Line(t, `{"path":"/job","value":`))
 	c.Nodes[0].Kill(t)
-	expression, tick := dailyFromNow()
+	expression, runID := dailyFromNow()
 	args := []string{"lock", "/job", "--once-per", expression, "--time-zone", "UTC", "--timeout", "2s", "--", "echo", "working"}
 	one, other := c.CLI(t, args...), c.CLI(t, args...)
 	harness.Eventually(t, "two reports", func() bool { return strings.Count(one.Output()+other.Output(), "again until") == 2 })
@@ -106,10 +106,10 @@ func TestOnceAndFollowOutliveAnOutage(t *testing.T) {
 	assert.Zero(t, one.Wait(t), one.Output())
 	assert.Zero(t, other.Wait(t), other.Output())
 	assert.Equal(t, 1, strings.Count(one.Output()+other.Output(), "working"))
-	follower.Line(t, `{"path":"/job","value":{"text":"lockstep ticks 1\ndone `+tick)
+	follower.Line(t, `{"path":"/job","value":{"text":"lockstep runs 1\ndone `+runID)
 }
 
-func TestJoinWaitsForTheGateAndRefusesANameInUse(t *testing.T) {
+func TestJoinWaitsForTheGateAndRejectsANameInUse(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	exits(t, c, 64, "invalid name", "join", "/workers", "a/b", "--", "true")

@@ -28,28 +28,28 @@ import (
 // organisation is a cluster whose nodes share a certificate that another program has made.
 type organisation struct {
 	*harness.Cluster
-	// dir has a folder for each authority, and the folder mounted with the files that are in use.
+	// dir has a folder for each CA, and the folder mounted with the files that are in use.
 	dir string
-	// script is the command line in testdata/organisation that makes an authority with its certificates.
+	// script is the command line in testdata/organisation that makes a CA with its certificates.
 	script string
 }
 
 func TestOrganisationsOwnCertificates(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "replaces an authority three times")
-	withEachAuthority(t, func(t *testing.T, o organisation) {
+	testenv.Slow(t, "replaces a CA three times")
+	withEachCA(t, func(t *testing.T, o organisation) {
 		t.Helper()
 		o.admitsOnlyNamedClients(t)
 		o.admitsOnlyMembers(t)
-		o.refusesARestoreWhileItRuns(t)
-		o.replacesItsAuthority(t, nil /* clients */)
+		o.rejectsARestoreWhileItRuns(t)
+		o.replacesItsCA(t, nil /* clients */)
 	})
 }
 
-func withEachAuthority(t *testing.T, test func(*testing.T, organisation)) {
+func withEachCA(t *testing.T, test func(*testing.T, organisation)) {
 	t.Helper()
 	t.Run("root", func(t *testing.T) { test(t, startOrganisation(t, "openssl.sh root")) })
-	t.Run("issuing authority", func(t *testing.T) { test(t, startOrganisation(t, "openssl.sh issuing")) })
+	t.Run("issuing CA", func(t *testing.T) { test(t, startOrganisation(t, "openssl.sh issuing")) })
 	t.Run("Helm", func(t *testing.T) { test(t, startOrganisation(t, "helm.sh "+testenv.Binary(t, "helm"))) })
 }
 
@@ -76,9 +76,9 @@ func startOrganisation(t *testing.T, script string) organisation {
 	return o
 }
 
-func (o organisation) generate(t *testing.T, authority string) {
+func (o organisation) generate(t *testing.T, ca string) {
 	t.Helper()
-	clientScript(t, o.dir, fmt.Sprintf(`umask 77; mkdir %[1]s; cd %[1]s; bash -eu "$root"/e2e/testdata/organisation/%s`, authority, o.script))
+	clientScript(t, o.dir, fmt.Sprintf(`umask 77; mkdir %[1]s; cd %[1]s; bash -eu "$root"/e2e/testdata/organisation/%s`, ca, o.script))
 	time.Sleep(time.Second) // certificates and revocations have their dates in whole seconds
 }
 
@@ -162,7 +162,7 @@ func (o organisation) admitsOnlyNamedClients(t *testing.T) {
 	admits("prometheus", false)
 }
 
-// intrude starts a node with the old certificate of who, and waits until the cluster has refused it for a reason.
+// intrude starts a node with the old certificate of who, and waits until the cluster has rejected it for a reason.
 func (o organisation) intrude(t *testing.T, node, who, pattern, reason string) {
 	t.Helper()
 	address, files, victim := harness.FreeAddress(t), o.dir+"/old/"+who, o.Nodes[0]
@@ -172,7 +172,7 @@ func (o organisation) intrude(t *testing.T, node, who, pattern, reason string) {
 		"--tls-ca", o.dir + "/mounted/ca.crt", "--tls-certificate", files + "/tls.crt", "--tls-key", files + "/tls.key",
 	}})
 	defer p.Kill(t)
-	harness.Eventually(t, reason, func() bool { return strings.Contains(o.Must(t, "history", "--action", "connection-refused"), reason) })
+	harness.Eventually(t, reason, func() bool { return strings.Contains(o.Must(t, "history", "--action", "connection-rejected"), reason) })
 }
 
 func (o organisation) admitsOnlyMembers(t *testing.T) {
@@ -181,8 +181,8 @@ func (o organisation) admitsOnlyMembers(t *testing.T) {
 	o.intrude(t, "n8", "nodes", "dns:*.locks.example.com", "n8 is not a member")
 }
 
-// refusesARestoreWhileItRuns needs the restore to ask the other nodes with the shared certificate.
-func (o organisation) refusesARestoreWhileItRuns(t *testing.T) {
+// rejectsARestoreWhileItRuns needs the restore to ask the other nodes with the shared certificate.
+func (o organisation) rejectsARestoreWhileItRuns(t *testing.T) {
 	t.Helper()
 	o.Must(t, "backup", "save", o.dir+"/backup")
 	clientScript(t, o.dir, `sed 's|ca.pem|mounted/ca.crt|; s|node.pem|mounted/nodes/tls.crt|; s|node-key.pem|mounted/nodes/tls.key|' `+
@@ -192,8 +192,8 @@ func (o organisation) refusesARestoreWhileItRuns(t *testing.T) {
 	assert.Contains(t, output, "n1, n2, n3; if they still have a quorum")
 }
 
-// replacesItsAuthority shows that all processes read new files: in the end, nobody accepts the old ones.
-func (o organisation) replacesItsAuthority(t *testing.T, clients []installedClient) {
+// replacesItsCA shows that all processes read new files: in the end, nobody accepts the old ones.
+func (o organisation) replacesItsCA(t *testing.T, clients []installedClient) {
 	t.Helper()
 	grant, err := o.Client(t, client.WithTransport("tcp")).Acquire(t.Context(), "/go")
 	require.NoError(t, err)

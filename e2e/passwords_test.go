@@ -33,11 +33,11 @@ func TestOperatorManagesPasswords(t *testing.T) {
 	run := operating(t, harness.StartCluster(t, harness.Options{}))
 	assert.Contains(t, run(0, "passwords"), "lockstep passwords issue PRINCIPAL")
 	assert.Contains(t, run(0, "passwords issue early"), "the cluster has no rules")
-	rules := filepath.Join(t.TempDir(), "rights.yaml")
+	rules := filepath.Join(t.TempDir(), "permissions.yaml")
 	require.NoError(t, os.WriteFile(rules,
-		[]byte("rules:\n- {principal: operator, path: /, rights: admin}\n- {principal: ci, path: /ci, rights: acquire}\n"), 0o600))
+		[]byte("rules:\n- {principal: operator, path: /, permissions: admin}\n- {principal: ci, path: /ci, permissions: acquire}\n"), 0o600))
 	run(0, "acl load "+rules)
-	assert.Contains(t, run(0, "passwords issue typo -o json"), "typo has no rights yet")
+	assert.Contains(t, run(0, "passwords issue typo -o json"), "typo has no permissions yet")
 	assert.Contains(t, run(64, "passwords issue node/n1"), "nodes only use certificates")
 
 	text := run(0, "passwords issue ci --expires 2200-01-31 --from 10.0.0.0/8,::1 --note builds")
@@ -58,7 +58,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 
 	var history string
 	harness.Eventually(t, "the audit log has the revocation", func() bool {
-		history = run(0, "history --action rights-set -o json")
+		history = run(0, "history --action permissions-set -o json")
 		return strings.Contains(history, `"password `+id+` of ci revoked"`)
 	})
 	assert.Contains(t, history, `"password `+id+` of ci issued: expires 2200-01-31T00:00:00Z, from 10.0.0.0/8 ::1/128"`)
@@ -74,7 +74,7 @@ func TestCurlIsThePrincipalOfItsPassword(t *testing.T) {
 		return harness.Start(t, harness.Command{Path: curl, Args: append(args, "-isSN", "--noproxy", "*",
 			"--cacert", filepath.Join(c.Data, "pki", pki.CAFile), "https://"+follower.Address+"/lockstep.v1."+method)})
 	}
-	answers := func(p *harness.Process, want string) {
+	responses := func(p *harness.Process, want string) {
 		t.Helper()
 		require.Zero(t, p.Wait(t), p.Output())
 		assert.Regexp(t, "(?s)^HTTP/2 "+want, p.Output())
@@ -88,15 +88,15 @@ func TestCurlIsThePrincipalOfItsPassword(t *testing.T) {
 	text := run(0, "passwords issue ci --from 127.0.0.0/8")
 	foreign, _ := password.New()
 
-	answers(acquire("/ci/1", "--user", "ci:"+text), `200.*"token"`)
-	answers(acquire("/other", "--user", "ci:"+text), "403.*forbidden")
-	answers(acquire("/ci/2", "--oauth2-bearer", text), `200.*"token"`)
-	answers(acquire("/ci/3", "--oauth2-bearer", text), "429.*quota")
-	answers(acquire("/ci/3"), "401.*no credentials")
-	answers(acquire("/ci/3", "--user", "operator:"+text), "401.*is wrong")
-	answers(acquire("/ci/3", "--oauth2-bearer", foreign), "401.*is wrong")
-	answers(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --expires 1ns")), "401.*expired at")
-	answers(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --from 10.0.0.0/8")), "401.*may not be used from 127")
+	responses(acquire("/ci/1", "--user", "ci:"+text), `200.*"token"`)
+	responses(acquire("/other", "--user", "ci:"+text), "403.*forbidden")
+	responses(acquire("/ci/2", "--oauth2-bearer", text), `200.*"token"`)
+	responses(acquire("/ci/3", "--oauth2-bearer", text), "429.*quota")
+	responses(acquire("/ci/3"), "401.*no credentials")
+	responses(acquire("/ci/3", "--user", "operator:"+text), "401.*is wrong")
+	responses(acquire("/ci/3", "--oauth2-bearer", foreign), "401.*is wrong")
+	responses(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --expires 1ns")), "401.*expired at")
+	responses(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --from 10.0.0.0/8")), "401.*may not be used from 127")
 
 	run(0, "acl quota ci --locks 3")
 	const start = `{"prefix": "/ci", "withListing": true}`
@@ -107,7 +107,7 @@ func TestCurlIsThePrincipalOfItsPassword(t *testing.T) {
 	waiting := acquire("/ci/1", "--user", "ci:"+text)
 	harness.Eventually(t, "the lease waits", func() bool { return strings.Contains(run(0, "waiters"), "/ci/1") })
 	run(0, "passwords revoke "+text)
-	answers(watching, `200.*/ci/1.*"error".*is revoked`)
-	answers(waiting, "401.*is revoked")
-	answers(acquire("/ci/3", "--user", "ci:"+text), "401.*is wrong")
+	responses(watching, `200.*/ci/1.*"error".*is revoked`)
+	responses(waiting, "401.*is revoked")
+	responses(acquire("/ci/3", "--user", "ci:"+text), "401.*is wrong")
 }

@@ -34,10 +34,10 @@ func reachedByName(t *testing.T, c *harness.Cluster) {
 // expiredCertificate checks that both sides name the certificate and the reason.
 func expiredCertificate(t *testing.T, c *harness.Cluster) {
 	dir := t.TempDir()
-	authority, err := pki.Authority(filepath.Join(c.Data, "pki"))
+	ca, err := pki.CA(filepath.Join(c.Data, "pki"))
 	require.NoError(t, err)
 	expired := certs.Validity{Now: time.Now().Add(-48 * time.Hour), For: time.Hour}
-	require.NoError(t, pki.IssueClient(authority, dir, "forgotten", expired))
+	require.NoError(t, pki.IssueClient(ca, dir, "forgotten", expired))
 	file := func(name string) string { return filepath.Join(dir, name) }
 	code, out := c.Run(t, "locks", "--ca", file("ca.pem"), "--cert", file("client.pem"), "--key", file("client-key.pem"))
 	assert.Equal(t, 77, code, out)
@@ -45,10 +45,10 @@ func expiredCertificate(t *testing.T, c *harness.Cluster) {
 	for _, said := range []string{certs.ErrExpired.Error(), file("client.pem"), `"forgotten"`, ended, "lockstep: renew the certificate"} {
 		assert.Contains(t, out, said)
 	}
-	harness.Eventually(t, "a node logs why it refused", func() bool {
+	harness.Eventually(t, "a node logs why it rejected", func() bool {
 		return slices.ContainsFunc(c.Nodes, func(n *harness.Node) bool {
 			return slices.ContainsFunc(n.Process.Lines(), func(line string) bool {
-				return strings.Contains(line, "refused a connection") && strings.Contains(line, "forgotten") && strings.Contains(line, ended)
+				return strings.Contains(line, "rejected a connection") && strings.Contains(line, "forgotten") && strings.Contains(line, ended)
 			})
 		})
 	})

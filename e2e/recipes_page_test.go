@@ -124,12 +124,13 @@ func TestATickInTheJobsTransactionCountsOnce(t *testing.T) {
 	testenv.Slow(t, "starts PostgreSQL")
 	t.Parallel()
 	db, c := startPostgreSQL(t), harness.StartCluster(t, harness.Options{Nodes: 1})
-	_, err := db.Exec("CREATE TABLE ticks (id text PRIMARY KEY); CREATE TABLE accounts AS SELECT 10 AS balance")
+	_, err := db.Exec("CREATE TABLE runs (id text PRIMARY KEY); CREATE TABLE accounts AS SELECT 10 AS balance")
 	require.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "fees.sql")
 	require.NoError(t, os.WriteFile(file, []byte(blocksOfUse(t, "Scheduled jobs", "sql")[0]), 0o600))
 	run := func(then string) []string {
-		return append([]string{"lock", "/fees", "--once", "1", "--retry", "--", "sh", "-c", `"$@" -v tick="$LOCKSTEP_TICK" -f "$0"` + then, file},
+		return append([]string{"lock", "/fees", "--once", "1", "--retry", "--", "sh", "-c",
+			`"$@" -v run_id="$LOCKSTEP_RUN_ID" -f "$0"` + then, file},
 			db.shell...)
 	}
 	exits(t, c, 128+int(syscall.SIGKILL), "UPDATE 1", run("; kill -9 $$")...)

@@ -113,7 +113,7 @@ func (p *place) program(t *testing.T, name, script string) {
 }
 
 // here returns the code with this place's folder instead of those that the page names. It moves the schedule to
-// the time of the test, so that the tick neither is early nor changes meanwhile.
+// the time of the test, so that the run ID neither is early nor changes meanwhile.
 func (p *place) here(code string) string {
 	return strings.NewReplacer("/usr/local/bin", p.dir, "/opt/shop", p.dir, "/run/", p.dir+"/", "0 2 * * *", p.schedule).Replace(code)
 }
@@ -167,7 +167,7 @@ func (p *place) onlyOneRuns(t *testing.T, path, want string, start func() *harne
 	}
 	assert.Regexp(t, "^"+want+"$", output)
 	assert.Len(t, p.log(t), 1)
-	code, out := p.c.Run(t, "set", path, "") // the next recipe may have the same tick
+	code, out := p.c.Run(t, "set", path, "") // the next recipe may have the same run ID
 	require.Zero(t, code, out)
 }
 

@@ -75,15 +75,15 @@ func TestReportHasNoSecrets(t *testing.T) {
 	run(0, "set /config "+secret("a-value"))
 	require.Equal(t, "+OK", redis("AUTH "+password))
 	require.Equal(t, "+OK", redis("SET job "+secret("a-key")))
-	for _, refused := range []string{password, "AUTH " + secret("another-server"), "SET job v " + secret("an-argument")} {
-		require.Regexp(t, "^-", redis(refused))
+	for _, rejected := range []string{password, "AUTH " + secret("another-server"), "SET job v " + secret("an-argument")} {
+		require.Regexp(t, "^-", redis(rejected))
 	}
 
 	check := func(file string) map[string]string {
 		files := unzip(t, file)
 		for name, want := range map[string]string{
 			"locks.jsonl": "/config.*/deploy.*/redis/0/job.*/terraform/prod", "events-routine.jsonl": "QUEUED.*GRANTED", "blocked.json": "/deploy",
-			"log.txt": "refused a Redis command", "goroutines.txt": "raft", "configuration.txt": "log.level: +(?i:debug)",
+			"log.txt": "rejected a Redis command", "goroutines.txt": "raft", "configuration.txt": "log.level: +(?i:debug)",
 			"metrics.txt": `failed_logins_total\{protocol="redis"\} 1\n.*password_expiry`,
 		} {
 			assert.Regexp(t, "(?s)"+want, files[node.Name+"/"+name], name)
@@ -102,7 +102,7 @@ func TestReportHasNoSecrets(t *testing.T) {
 	assert.NotContains(t, check(healthy), "missing.txt")
 	assert.Contains(t, run(64, "report "+healthy), "exists")
 	guest := filepath.Join(dir, "guest")
-	succeedIn(t, dir, harness.Binary(t, "lockstepd"), "certs", "client", "guest", "--authority", filepath.Join(c.Data, "pki"), "--dir", guest)
+	succeedIn(t, dir, harness.Binary(t, "lockstepd"), "certs", "client", "guest", "--ca-dir", filepath.Join(c.Data, "pki"), "--dir", guest)
 	asGuest := " --ca " + guest + "/ca.pem --cert " + guest + "/client.pem --key " + guest + "/client-key.pem"
 	assert.Contains(t, run(77, "report "+outage+asGuest), "not an operator")
 

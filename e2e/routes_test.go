@@ -155,17 +155,17 @@ func listingsCoverAllClusters(t *testing.T, a, _ *harness.Cluster) {
 	assert.Equal(t, 2, listed.Total)
 
 	exitsWith(t, a, 75, "policy /far --hierarchy off")
-	assert.NotContains(t, a.Must(t, "routes"), "different", "the owner has refused first")
+	assert.NotContains(t, a.Must(t, "routes"), "different", "the owner has rejected first")
 	exitsWith(t, a, 0, "release / --force --recursive --yes", "2 ended")
 	assert.Zero(t, waiter.Wait(t))
 }
 
 // acceptsPassword reports whether a cluster lets a caller of the HTTP API in.
 func acceptsPassword(t *testing.T, c *harness.Cluster, password string) bool {
-	authority, err := os.ReadFile(filepath.Join(c.Layout().ClientDir(), "ca.pem"))
+	ca, err := os.ReadFile(filepath.Join(c.Layout().ClientDir(), "ca.pem"))
 	require.NoError(t, err)
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(authority)
+	roots.AppendCertsFromPEM(ca)
 	url := "https://" + c.Nodes[0].Address + "/lockstep.v1.LeaseService/Acquire"
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader("{}"))
 	require.NoError(t, err)
@@ -185,7 +185,7 @@ func settingsReachAllClusters(t *testing.T, a, b *harness.Cluster) {
 	exitsWith(t, a, 0, "acl revoke node/b1", "b1 uses the certificate")
 	exitsWith(t, a, 64, "acl remove nobody", "no such rule")
 	exitsWith(t, b, 0, "acl", "ann", "thief")
-	file := filepath.Join(t.TempDir(), "rights.yaml")
+	file := filepath.Join(t.TempDir(), "permissions.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(a.Must(t, "acl", "-o", "yaml")), 0o600))
 	a.Must(t, "acl", "allow", "bob", "/far")
 	exitsWith(t, a, 75, "acl load "+file, "it has version")
@@ -228,7 +228,7 @@ func wipedClusterNeedsCare(t *testing.T, a, b *harness.Cluster) {
 	exitsWith(t, a, 69, "status", "No cluster serves /far")
 	exitsWith(t, a, 69, "lock /far/x --timeout 1s -- true", "lockstep routes")
 	exitsWith(t, a, 75, "routes sync", "old holders")
-	exitsWith(t, a, 0, "routes add "+b.Nodes[0].Address, "copied from a to b: rights")
+	exitsWith(t, a, 0, "routes add "+b.Nodes[0].Address, "copied from a to b: permissions")
 	exitsWith(t, a, 0, "lock /far/x -- true")
 }
 

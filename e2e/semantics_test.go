@@ -99,5 +99,5 @@ func blurred(text string) string {
 
 func TestBlurredKeepsWords(t *testing.T) {
 	assert.Equal(t, "token N of N in Ns, Ns", blurred("token 17 of   4.2 in 1m3.5s, 990ms"))
-	assert.NotEqual(t, blurred("granted"), blurred("refused"))
+	assert.NotEqual(t, blurred("granted"), blurred("rejected"))
 }

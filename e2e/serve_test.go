@@ -102,7 +102,7 @@ func TestNodeRefusesToStart(t *testing.T) {
 		assert.Contains(t, out, "--raft-heartbeat-timeout;")
 		assert.Contains(t, out, "The configuration is valid")
 	})
-	t.Run("check of root uses the rights of the node", func(t *testing.T) {
+	t.Run("check of root uses the permissions of the node", func(t *testing.T) {
 		if os.Getuid() != 0 {
 			return // only root may do more than the node
 		}

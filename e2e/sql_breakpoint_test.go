@@ -19,14 +19,14 @@ import (
 )
 
 // sqlBreakpoint is a proxy for PostgreSQL that holds a program at one step. Each statement is a step, "before STATEMENT", at which
-// the statement is in transit. A statement that ends a transaction has a second step, "after STATEMENT", at which its answer is.
+// the statement is in transit. A statement that ends a transaction has a second step, "after STATEMENT", at which its response is.
 //
 // The server does not notice the death of a program that is held, as if the program's machine had crashed.
 type sqlBreakpoint struct {
 	// stops gets each step with its number, counted from 0, until it returns true.
 	stops func(n int, step string) bool
 	// resumed is closed to let the program go on. answered is closed once the server has dealt with the statement.
-	resumed, answered chan struct{}
+	resumed, responded chan struct{}
 
 	mu    sync.Mutex
 	steps []string
@@ -39,7 +39,7 @@ var endsTransaction = regexp.MustCompile("COMMIT|ROLLBACK|PREPARE")
 func breakAtStep(number int) *sqlBreakpoint {
 	return &sqlBreakpoint{
 		stops:   func(n int, _ string) bool { return n == number },
-		resumed: make(chan struct{}), answered: make(chan struct{}),
+		resumed: make(chan struct{}), responded: make(chan struct{}),
 	}
 }
 
@@ -86,7 +86,7 @@ func (b *sqlBreakpoint) await(t *testing.T, p *harness.Process) {
 // resume delivers the message in transit, even if the program is dead, and waits for the server.
 func (b *sqlBreakpoint) resume() {
 	close(b.resumed)
-	<-b.answered
+	<-b.responded
 }
 
 // seen returns the steps so far.
@@ -112,7 +112,7 @@ func (b *sqlBreakpoint) pass(step string, over <-chan struct{}) bool {
 	return stop
 }
 
-// serve forwards the requests of one connection and their answers in turn.
+// serve forwards the requests of one connection and their responses in turn.
 func (b *sqlBreakpoint) serve(program net.Conn, address string, over <-chan struct{}) {
 	defer program.Close()
 	server, err := net.Dial("tcp", address)
@@ -130,14 +130,14 @@ func (b *sqlBreakpoint) serve(program net.Conn, address string, over <-chan stru
 		statement := statementOf(request)
 		held := statement != "" && b.pass("before "+statement, over)
 		server.Write(request)
-		answer, closed := readPostgreSQL(server, "Z") // ReadyForQuery
+		response, closed := readPostgreSQL(server, "Z") // ReadyForQuery
 		if endsTransaction.MatchString(statement) {
 			held = b.pass("after "+statement, over) || held
 		}
 		if held {
-			close(b.answered)
+			close(b.responded)
 		}
-		program.Write(answer)
+		program.Write(response)
 		if closed != nil {
 			return
 		}

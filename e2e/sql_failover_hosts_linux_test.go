@@ -93,7 +93,8 @@ func startDBPair(t *testing.T, c *harness.Cluster, edits ...string) *dbPair {
 			"PGDATA=" + h.dir + "data", "PGHOST=127.0.0.1", "PGPORT=" + port(h.address), "PGUSER=postgres",
 			"LOCK=" + p.lock, "TTL=10s", "NAME=" + h.name, "PEER=" + peer.name,
 			"PEER_CONNINFO=host=127.0.0.1 port=" + port(p.link(t, peer.address, h, peer)),
-			clientconfig.EnvData + "=" + dir, clientconfig.EnvEndpoints + "=" + strings.Join(endpoints, ","), clientconfig.EnvOnlyEndpoints + "=true",
+			clientconfig.EnvData + "=" + dir, clientconfig.EnvEndpoints + "=" + strings.Join(endpoints, ","),
+			clientconfig.EnvOnlyEndpoints + "=true",
 		}}
 		var err error
 		h.db, err = sql.Open("postgres", "postgres://postgres@"+h.address+"/postgres?sslmode=disable&connect_timeout=5")

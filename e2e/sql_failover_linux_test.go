@@ -45,7 +45,7 @@ func TestDatabaseFailoverExample(t *testing.T) {
 		assert.Zero(t, p.lostByADeposedPrimary(t))
 		p.primary.wake()
 		p.awaitBoth(t)
-		p.refusesAStaleStandby(t)
+		p.rejectsAStaleStandby(t)
 		p.survivesCrashesOfServerAndRewind(t)
 	})
 	run("faults of Lockstep", failoverSurvivesFaultsOfLockstep)
@@ -115,19 +115,19 @@ func (p *dbPair) lostByADeposedPrimary(t *testing.T) int {
 	require.NotEmpty(t, p.primary.signal(syscall.SIGSTOP, "lockstep"))
 	breakLocksBelow(t, p.client, p.lock)
 	p.standby.awaitCommits(t)
-	awaitFailover(t, "a refusal or a lost commit", func() bool {
+	awaitFailover(t, "a rejection or a lost commit", func() bool {
 		return strings.Contains(p.primary.script.Output(), "write value "+p.lock) || p.lost(t, p.standby) > 0
 	})
 	return p.lost(t, p.standby)
 }
 
-func (p *dbPair) refusesAStaleStandby(t *testing.T) {
+func (p *dbPair) rejectsAStaleStandby(t *testing.T) {
 	p.standby.kill(t)
 	p.primary.awaitCommits(t)
 	p.primary.kill(t)
 	breakLocksBelow(t, p.client, p.lock)
 	p.standby.start(t)
-	awaitFailover(t, "the standby to refuse", func() bool { return strings.Contains(p.standby.script.Output(), "may lack commits") })
+	awaitFailover(t, "the standby to reject", func() bool { return strings.Contains(p.standby.script.Output(), "may lack commits") })
 	assert.Positive(t, p.lost(t, p.standby))
 	p.primary.start(t)
 	p.awaitBoth(t)

@@ -53,7 +53,7 @@ func (s *sqlServer) testFence(t *testing.T) {
 		t.Run(name, test)
 	}
 	run("agrees with the guard", s.agreesWithTheGuard)
-	run("nonsense", s.refusesNonsense)
+	run("nonsense", s.rejectsNonsense)
 	run("names", s.keepsNamesApart)
 	for _, level := range []sql.IsolationLevel{
 		sql.LevelReadUncommitted, sql.LevelReadCommitted, sql.LevelRepeatableRead, sql.LevelSerializable,
@@ -65,7 +65,7 @@ func (s *sqlServer) testFence(t *testing.T) {
 			s.seesPastItsSnapshot(t, level)
 		})
 	}
-	run("stopped holder", s.refusesAStoppedHolder)
+	run("stopped holder", s.rejectsAStoppedHolder)
 	run("installed twice", func(t *testing.T) {
 		require.Equal(t, sqlAccepted, s.check(t, "/r", 9, 8))
 		s.install(t)
@@ -106,7 +106,7 @@ func (s *sqlServer) agreesWithTheGuard(t *testing.T) {
 	assert.Len(t, seen, 3, "accepted, stale and invalid")
 }
 
-func (s *sqlServer) refusesNonsense(t *testing.T) {
+func (s *sqlServer) rejectsNonsense(t *testing.T) {
 	for name, c := range map[string][3]any{
 		"NULL resource": {nil, 2, 1}, "NULL token": {"/r", nil, 1}, "NULL floor": {"/r", 2, nil},
 		"no resource": {"", 2, 1}, "long resource": {strings.Repeat("r", 513), 2, 1}, "long with spaces": {"r" + strings.Repeat(" ", 512), 2, 1},
@@ -114,7 +114,7 @@ func (s *sqlServer) refusesNonsense(t *testing.T) {
 	} {
 		assert.Equal(t, sqlInvalid, s.check(t, c[0], c[1], c[2]), name)
 	}
-	// PostgreSQL refuses these itself, with other codes of the same class.
+	// PostgreSQL rejects these itself, with other codes of the same class.
 	for _, text := range []string{"", "undefined", "3x", "2.5", "9223372036854775808", strings.Repeat("9", 30)} {
 		assert.Regexp(t, "^22", s.check(t, "/r", text, 1), "token %q", text)
 		assert.Regexp(t, "^22", s.check(t, "/r", 9, text), "floor %q", text)
@@ -149,14 +149,14 @@ func (s *sqlServer) ordersTransactions(t *testing.T, level sql.IsolationLevel, k
 			if known {
 				require.Equal(t, sqlAccepted, s.check(t, resource, 5, 4))
 			}
-			first, second, answer := s.begin(t, level), s.begin(t, level), make(chan string, 1)
+			first, second, response := s.begin(t, level), s.begin(t, level), make(chan string, 1)
 			require.Equal(t, sqlAccepted, s.call(first, resource, c.first, c.first-1))
 			require.Equal(t, sqlAccepted, s.check(t, resource+" beside", 1, 0), "other resources do not wait")
-			go func() { answer <- s.call(second, resource, c.second, c.second-1) }()
-			harness.Eventually(t, "the second to wait", func() bool { return len(answer) > 0 || s.value(t, s.waiting) != "0" })
-			require.Empty(t, answer, "the second came between the check and the write of the first")
+			go func() { response <- s.call(second, resource, c.second, c.second-1) }()
+			harness.Eventually(t, "the second to wait", func() bool { return len(response) > 0 || s.value(t, s.waiting) != "0" })
+			require.Empty(t, response, "the second came between the check and the write of the first")
 			require.NoError(t, c.end(first))
-			state := <-answer
+			state := <-response
 			require.NoError(t, second.Rollback())
 			if state == sqlTryAgain && level >= sql.LevelRepeatableRead {
 				state = s.check(t, resource, c.second, c.second-1)

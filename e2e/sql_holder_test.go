@@ -28,8 +28,8 @@ echo "BEGIN; ${VERB:+$fence} UPDATE orders SET state = '$STATE'; COMMIT;" | "$@"
 curl -so /dev/null "$API/Release" -d "$secret"
 `
 
-// refusesAStoppedHolder stops a holder until another has taken the lock and written.
-func (s *sqlServer) refusesAStoppedHolder(t *testing.T) {
+// rejectsAStoppedHolder stops a holder until another has taken the lock and written.
+func (s *sqlServer) rejectsAStoppedHolder(t *testing.T) {
 	testenv.Binary(t, "curl")
 	testenv.Binary(t, "jq")
 	_, address := devForLanguages(t)

@@ -115,7 +115,7 @@ func (r *cachedRow) serve(t *testing.T, b *sqlBreakpoint) rowServer {
 	return rowServer{p, p.Line(t, "serving at "), b}
 }
 
-// get returns the answer, or the error.
+// get returns the response, or the error.
 func (s rowServer) get() string {
 	response, err := http.Get("http://" + s.address)
 	if err != nil {

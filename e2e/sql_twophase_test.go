@@ -49,9 +49,9 @@ func TestTwoPhaseCommitExample(t *testing.T) {
 			s.start()
 		})
 	}
-	t.Run("refused", w.refusesBadTransfers)
+	t.Run("rejected", w.rejectsBadTransfers)
 	t.Run("prepares late", w.undoesALatePrepare)
-	t.Run("decides late", w.refusesALateDecision)
+	t.Run("decides late", w.rejectsALateDecision)
 	t.Run("needs the lock of the transaction", func(t *testing.T) {
 		assert.Equal(t, "90 110", w.recoverTooEarly(t))
 		assert.Equal(t, "100 110", w.edited(t, "Do(ctx, tx", "Do(ctx, tx"+privateLock).recoverTooEarly(t))
@@ -107,7 +107,7 @@ func (w bankWorld) recoverySurvives(t *testing.T, step, want string) {
 	})
 }
 
-func (w bankWorld) refusesBadTransfers(t *testing.T) {
+func (w bankWorld) rejectsBadTransfers(t *testing.T) {
 	k := w.newBank(t)
 	for _, args := range [][]string{{"alice", "bob", "101"}, {"alice", "bob", "-101"}, {"alice", "o'hara", "1"}} {
 		p := k.start(t, nil, args...)
@@ -128,8 +128,8 @@ func (w bankWorld) undoesALatePrepare(t *testing.T) {
 	assert.Equal(t, "100 100", k.settle(t))
 }
 
-// refusesALateDecision wakes a coordinator when recovery has rolled back only one of its parts.
-func (w bankWorld) refusesALateDecision(t *testing.T) {
+// rejectsALateDecision wakes a coordinator when recovery has rolled back only one of its parts.
+func (w bankWorld) rejectsALateDecision(t *testing.T) {
 	k, b := w.newBank(t), breakAt(beforeDecision)
 	p := k.start(t, b, "alice", "bob", "10")
 	freezeAtStep(t, p, b, func() {

@@ -29,7 +29,7 @@ func TestSubtreesOnTheCommandLine(t *testing.T) {
 
 	assert.Contains(t, run(0, "release", "/", "--recursive", "--dry-run"), "grants at and below /: 3; nothing was changed")
 	assert.Contains(t, run(0, "set", "/a", "", "--recursive", "--dry-run", "-o", "json"), `"outcome": "untouched"`)
-	assert.Contains(t, run(75, "set", "/a/job", "", "--recursive"), "1 refused")
+	assert.Contains(t, run(75, "set", "/a/job", "", "--recursive"), "1 rejected")
 	assert.Contains(t, run(0, "release", "/a", "--force", "--recursive", "--reason", "tidying up"), ": 2 ended")
 	assert.Equal(t, 76, job.Wait(t))
 	assert.Contains(t, job.Output(), "tidying up")

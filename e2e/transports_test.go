@@ -89,5 +89,5 @@ func TestStrangersCannotTakeTheFileDescriptorsOfTheLog(t *testing.T) {
 		_, err := grant.SetValue(t.Context(), make([]byte, 1<<10))
 		require.NoError(t, err)
 	}
-	harness.Eventually(t, "a warning", func() bool { return strings.Contains(node.Process.Output(), "refusing TCP connections") })
+	harness.Eventually(t, "a warning", func() bool { return strings.Contains(node.Process.Output(), "rejecting TCP connections") })
 }

@@ -67,7 +67,7 @@ func TestUpgradeUnderLoad(t *testing.T) {
 
 	code, out = u.Run(t, "acl", "allow", "operator", "/", "admin")
 	require.Zero(t, code, out)
-	u.use(t, "rights")
+	u.use(t, "permissions")
 	code, out = u.Run(t, "release", "/upgrade/persistent", "--force", "--reason", "the job is repaired")
 	require.Zero(t, code, out)
 	stop()

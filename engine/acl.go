@@ -19,7 +19,7 @@ type SetACL struct {
 	List authz.List
 	// Version is the version of the list that the caller has changed.
 	Version uint64
-	// AllowLockout allows the caller to give up its own rights as an operator, and to turn rights off by
+	// AllowLockout allows the caller to give up its own permissions as an operator, and to turn permissions off by
 	// setting a list without rules.
 	AllowLockout bool
 }
@@ -29,7 +29,7 @@ type acl struct {
 	authz.List
 	// version counts the changes of the list.
 	version uint64
-	// review covers the waiters whose rights must be checked again.
+	// review covers the waiters whose permissions must be checked again.
 	review round
 }
 
@@ -49,8 +49,8 @@ func (st *state) ACL() (list authz.List, version uint64) {
 	return st.acl.List, st.acl.version
 }
 
-// RightsOf returns the rights of a principal.
-func (st *state) RightsOf(principal string) *authz.Of {
+// PermissionsOf returns the permissions of a principal.
+func (st *state) PermissionsOf(principal string) *authz.Of {
 	if st.acl == nil {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (st *state) RightsOf(principal string) *authz.Of {
 // HidesSession reports whether a principal must not learn that a session of owner exists. Session IDs can
 // be guessed.
 func (st *state) HidesSession(owner, principal string) bool {
-	return owner != principal && !st.RightsOf(principal).May(authz.Read, everything)
+	return owner != principal && !st.PermissionsOf(principal).May(authz.Read, everything)
 }
 
 func (c *SetACL) check() string {
@@ -76,11 +76,11 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 	passwords, wrong := old.PasswordsAfter(c.List.Passwords)
 	switch {
 	case c.Version != version:
-		return e.refuse(ReasonVersion)
+		return e.reject(ReasonVersion)
 	case wrong != "":
 		return e.invalid(wrong)
 	case len(c.List.Rules) > 0 && !c.List.Governed():
-		return e.lockout("nobody would have the right admin at / to change rights: first give it to an operator")
+		return e.lockout("nobody would have the admin permission at / to change permissions: first give it to an operator")
 	case !c.AllowLockout && len(c.List.Rules) == 0 && len(old.Rules) > 0:
 		return e.lockout("without any rule, everybody may do everything: confirm that you want this")
 	case !c.AllowLockout && slices.ContainsFunc(c.List.Revoked, func(r authz.Revoked) bool {
@@ -89,7 +89,7 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 		return e.lockout(fmt.Sprintf("%q, who makes this change, would revoke its own certificate: "+
 			"get a new one first, or confirm that you want this", s.client.Principal))
 	case !c.AllowLockout && !of.Operator():
-		return e.lockout(fmt.Sprintf("%q, who makes this change, would lose the right admin at /: keep it, or confirm that you want this",
+		return e.lockout(fmt.Sprintf("%q, who makes this change, would lose the admin permission at /: keep it, or confirm that you want this",
 			s.client.Principal))
 	}
 	next := &acl{List: c.List, version: version + 1}
@@ -103,17 +103,17 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 	return &Done{Position: e.position()}
 }
 
-// lockout refuses an access control list.
-func (e *Engine) lockout(why string) *Refused {
-	return &Refused{Reason: ReasonLockout, Detail: why, Position: e.position()}
+// lockout rejects an access control list.
+func (e *Engine) lockout(why string) *Rejected {
+	return &Rejected{Reason: ReasonLockout, Detail: why, Position: e.position()}
 }
 
-// forbidden refuses a request that the rights of its session's principal do not cover, and otherwise
-// returns nil. Requests that only give something back need no right.
+// forbidden rejects a request that the permissions of its session's principal do not cover, and otherwise
+// returns nil. Requests that only give something back need no permission.
 func (e *Engine) forbidden(s *session, c Command) Result {
-	of := e.rightsOf(s)
+	of := e.permissionsOf(s)
 	if a, asks := c.(*Acquire); asks && s.user.quota.PriorityBelow != 0 && a.Priority >= s.user.quota.PriorityBelow {
-		return e.refuseWith(ReasonForbidden, Cause{Limit: limitPriority, Quota: s.user.quota.PriorityBelow})
+		return e.rejectWith(ReasonForbidden, Cause{Limit: limitPriority, Quota: s.user.quota.PriorityBelow})
 	}
 	if of == nil {
 		return nil
@@ -160,11 +160,11 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 }
 
 // lacksAt denies a request because its principal lacks a permission on path.
-func (e *Engine) lacksAt(permission authz.Verbs, path string) Result {
-	return e.refuseWith(ReasonForbidden, Cause{Permission: permission, Path: path})
+func (e *Engine) lacksAt(permission authz.Permissions, path string) Result {
+	return e.rejectWith(ReasonForbidden, Cause{Permission: permission, Path: path})
 }
 
-// weakens reports whether a conversion gives up rights that the owner's grant has.
+// weakens reports whether a conversion gives up permissions that the owner's grant has.
 func (e *Engine) weakens(s *session, c *Convert) bool {
 	l, found := e.findLock(c.Path)
 	if !found {
@@ -176,7 +176,7 @@ func (e *Engine) weakens(s *session, c *Convert) bool {
 
 // mayWait reports whether the principal of a waiting request may still acquire all that it asks for.
 func (e *Engine) mayWait(s *session, w *waiter) bool {
-	of := e.rightsOf(s)
+	of := e.permissionsOf(s)
 	if of == nil {
 		return true
 	}
@@ -188,7 +188,7 @@ func (e *Engine) mayWait(s *session, w *waiter) bool {
 	return true
 }
 
-// review ends the waits of requests whose principals have lost their rights, in log order, as far as
+// review ends the waits of requests whose principals have lost their permissions, in log order, as far as
 // the entry's budget allows. Until it reaches a request, settle ends the wait instead of granting it.
 func (e *Engine) review() {
 	if e.acl == nil || e.acl.review.next == 0 {

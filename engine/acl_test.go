@@ -9,9 +9,9 @@ import (
 	"lockstep/engine/authz"
 )
 
-// With many waiting requests, ending those without rights takes several entries. None of them is
+// With many waiting requests, ending those without permissions takes several entries. None of them is
 // granted in the meantime.
-func TestReviewOfRightsTakesSeveralEntries(t *testing.T) {
+func TestReviewOfPermissionsTakesSeveralEntries(t *testing.T) {
 	e := New(DefaultConfig(1))
 	e.budgets.moves = 64
 	sequence := map[SessionID]uint64{}
@@ -42,7 +42,7 @@ func TestReviewOfRightsTakesSeveralEntries(t *testing.T) {
 			}
 		}
 	}
-	operators := authz.List{Rules: []authz.Rule{{Principal: "ops", Path: "/", Verbs: authz.Admin}}}
+	operators := authz.List{Rules: []authz.Rule{{Principal: "ops", Path: "/", Permissions: authz.Admin}}}
 	count(apply(&SetACL{Request: header(1), List: operators}))
 	require.Less(t, ended, 100)
 	require.Positive(t, ended)

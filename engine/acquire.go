@@ -10,14 +10,14 @@ import (
 	"lockstep/internal/probe"
 )
 
-// acquire grants, queues or refuses a request.
+// acquire grants, queues or rejects a request.
 //
 // Due deadlines have already fired, except those beyond the number that one entry may fire. Their
 // subjects still block: an overdue grant or lock delay counts, and an overdue waiter keeps its
 // place, but is never granted. So a deadline takes effect late, never early.
 func (e *Engine) acquire(s *session, c *Acquire) Result {
 	if s.asks(c.Owner) {
-		return e.refuse(ReasonAlreadyWaiting)
+		return e.reject(ReasonAlreadyWaiting)
 	}
 	w := &e.newcomer
 	*w = waiter{
@@ -38,18 +38,18 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 		case len(w.requested) == 1:
 			return e.reenter(s, l, g, &w.requested[0])
 		default:
-			return e.refuse(ReasonConversion)
+			return e.reject(ReasonConversion)
 		}
 	}
-	if refusal := e.checkRules(s, w); refusal != nil {
-		return refusal
+	if rejection := e.checkRules(s, w); rejection != nil {
+		return rejection
 	}
 	w.age = e.ageOf(s, c.Owner)
 	w.places = e.places(w.places[:0], w.requested)
 	if len(w.places) > MaxPlaces {
-		refusal := e.exhausted(limitPlaces)
-		refusal.RetryAfter = 0 // it would be refused again
-		return refusal
+		rejection := e.exhausted(limitPlaces)
+		rejection.RetryAfter = 0 // it would be rejected again
+		return rejection
 	}
 	w.key = e.keyOf(w, c.Wait)
 	at := e.blocked(s, w)
@@ -62,8 +62,8 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 	if at >= 0 && c.Wait == NoWait {
 		return e.held(w)
 	}
-	if refusal := e.checkCapacity(s, w, at >= 0 /* waits */); refusal != nil {
-		return refusal
+	if rejection := e.checkCapacity(s, w, at >= 0 /* waits */); rejection != nil {
+		return rejection
 	}
 	if at >= 0 {
 		return e.wait(s, w, at, c.Wait)
@@ -78,12 +78,12 @@ func (c *Acquire) appendRequested(dst []LockRequest) []LockRequest {
 
 // grantNow grants a request that did not have to wait.
 func (e *Engine) grantNow(s *session, w *waiter) Result {
-	return e.grantedAnswer(w, e.give(s, w))
+	return e.grantedResponse(w, e.give(s, w))
 }
 
-// grantedAnswer returns the answer for the grants that were just made. Their tokens start at first.
-func (e *Engine) grantedAnswer(w *waiter, first Token) Result {
-	answer := &Granted{HoldRemaining: w.hold, Position: e.position()}
+// grantedResponse returns the response for the grants that were just made. Their tokens start at first.
+func (e *Engine) grantedResponse(w *waiter, first Token) Result {
+	response := &Granted{HoldRemaining: w.hold, Position: e.position()}
 	if len(w.requested) > 1 {
 		probe.Reached(probe.EngineGrantedSeveralAtOnce)
 	}
@@ -94,12 +94,12 @@ func (e *Engine) grantedAnswer(w *waiter, first Token) Result {
 			probe.Reached(probe.EngineGrantedBesideALockDelay)
 		}
 		if i == 0 {
-			answer.Grant = l.holder(g)
+			response.Grant = l.holder(g)
 		} else {
-			answer.And = append(answer.And, l.holder(g))
+			response.And = append(response.And, l.holder(g))
 		}
 	}
-	return answer
+	return response
 }
 
 // heldBy finds an owner's grant on a lock.
@@ -116,10 +116,10 @@ func (e *Engine) heldBy(s *session, owner OwnerID, path string) (l *lock, g *gra
 // reenter counts one more acquisition of an existing grant.
 func (e *Engine) reenter(s *session, l *lock, g *grant, want *LockRequest) Result {
 	if g.terms().revocation != 0 {
-		return e.refuse(ReasonRevoked)
+		return e.reject(ReasonRevoked)
 	}
 	if g.mode != want.Mode || g.terms().permits != want.Permits || l.of != want.Of {
-		return e.refuse(ReasonConversion)
+		return e.reject(ReasonConversion)
 	}
 	if g.count >= MaxCount {
 		return e.exhausted(limitCount)
@@ -134,18 +134,18 @@ func (e *Engine) reenter(s *session, l *lock, g *grant, want *LockRequest) Resul
 	return e.present(l, g)
 }
 
-// checkRules refuses requests that the state of a lock or the rules of its namespace forbid, whether
+// checkRules rejects requests that the state of a lock or the rules of its namespace forbid, whether
 // or not the lock is free.
 func (e *Engine) checkRules(s *session, w *waiter) Result {
 	for i := range w.requested {
 		want := &w.requested[i]
 		if l, found := e.findLock(want.Path); found && l.requests() > 0 && l.of != want.Of {
-			probe.Reached(probe.EngineRefusedOtherPermits)
-			return e.refuse(ReasonPermits)
+			probe.Reached(probe.EngineRejectedOtherPermits)
+			return e.reject(ReasonPermits)
 		}
 		if e.rulesOf(want.Path).Scheme == Ordered && s.holdsBehind(w.owner, want.Path) {
-			probe.Reached(probe.EngineRefusedOutOfOrder)
-			return e.refuse(ReasonOrder)
+			probe.Reached(probe.EngineRejectedOutOfOrder)
+			return e.reject(ReasonOrder)
 		}
 	}
 	return nil
@@ -182,16 +182,16 @@ func (w *waiter) arrival(index uint64, since LogTime, id WaiterID) queue.Arrival
 	return queue.Arrival{Index: index, Waiter: uint64(id), Since: int64(since), Deadline: int64(w.deadline), Priority: w.priority}
 }
 
-// held refuses a request that does not wait. The refusal names a holder that blocks the request, if
+// held rejects a request that does not wait. The rejection names a holder that blocks the request, if
 // one does.
 func (e *Engine) held(w *waiter) Result {
-	refusal := e.refuse(ReasonHeld)
-	refusal.Holder = e.holderInTheWay(w)
-	return refusal
+	rejection := e.reject(ReasonHeld)
+	rejection.Holder = e.holderBlockers(w)
+	return rejection
 }
 
-// holderInTheWay returns the first grant that blocks a request, or nil if only requests do.
-func (e *Engine) holderInTheWay(w *waiter) (first *Grant) {
+// holderBlockers returns the first grant that blocks a request, or nil if only requests do.
+func (e *Engine) holderBlockers(w *waiter) (first *Grant) {
 	e.obstacles(w, func(o blocker) bool {
 		if o.grant != nil {
 			holder := o.lock.holder(o.grant)
@@ -209,20 +209,20 @@ func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 	if scheme == WaitDie && e.blockedByOlder(w) {
 		probe.Reached(probe.EngineLetAnElderGoFirst)
 		e.keepAge(s, w.owner, w.age)
-		refusal := e.refuse(ReasonDied)
-		refusal.Age = w.age
-		return refusal
+		rejection := e.reject(ReasonDied)
+		rejection.Age = w.age
+		return rejection
 	}
 	q := *w
 	q.requested, q.places = slices.Clone(w.requested), slices.Clone(w.places)
 	e.enqueue(s, &q, at, wait)
 	if scheme == WoundWait && !e.wound(&q) {
-		return e.answerInstead(&q, nil)
+		return e.respondInstead(&q, nil)
 	}
 	if scheme.detects() {
 		links, sure := e.breakDeadlock(&q, searchInline)
 		if _, waits := e.waiting.Get(q.id); !waits {
-			return e.answerInstead(&q, links)
+			return e.respondInstead(&q, links)
 		}
 		if !sure {
 			e.deferCheck(s, &q)

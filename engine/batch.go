@@ -5,7 +5,7 @@ import "fmt"
 // batchVersion is the first byte of every batch. Any change of the format needs a new number.
 const batchVersion = 5
 
-// Lengths of the shortest encodings. They allow refusing a count before memory is allocated for it.
+// Lengths of the shortest encodings. They allow rejecting a count before memory is allocated for it.
 const (
 	minCommandBytes = 2 // Tick
 	minWantBytes    = 4
@@ -26,7 +26,7 @@ func AppendBatch(dst []byte, b Batch) []byte {
 // DecodeBatch decodes the output of AppendBatch. The result shares no memory with data. DecodeBatch
 // returns ErrVersion for a version or a kind of command that this program does not know, ErrObsolete for an old
 // format, and ErrCorrupt for bytes that AppendBatch never writes. After any error the node must stop.
-// Commands with invalid contents are not an error: Apply refuses them, equally on every replica.
+// Commands with invalid contents are not an error: Apply rejects them, equally on every replica.
 func DecodeBatch(data []byte) (Batch, error) {
 	var version, kind byte
 	x := reader(data).byte(&version)

@@ -25,7 +25,7 @@ func everyCommand() []Command {
 			{Session: 7, Owner: 1}, {Session: 1 << 40, Owner: 9},
 		}},
 		&EndSession{r},
-		&Silent{Term: 3, Session: 4, Observed: time.Second},
+		&Unresponsive{Term: 3, Session: 4, Observed: time.Second},
 		&Alive{Term: 3, Session: 4},
 		&ExpireSession{Term: 3, Session: 4},
 		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Shared, Wait: WaitForever, Hold: time.Hour, Delay: time.Minute},
@@ -38,13 +38,13 @@ func everyCommand() []Command {
 		&Release{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50},
 		&Cancel{Request: r, Target: 299},
 		&Convert{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Mode: SharedIntentExclusive, Wait: Waiting(time.Minute)},
-		&SetValue{Request: r, Path: "/a/b", Token: 1 << 50, Data: "\x00\xffv", Checked: true, Version: 1 << 49, GoesWithGrant: true},
+		&SetValue{Request: r, Path: "/a/b", Token: 1 << 50, Data: "\x00\xffv", Checked: true, Version: 1 << 49, Ephemeral: true},
 		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Exclusive, Persistent: true},
 		&Revoke{Request: r, Path: "/a/b", Token: 1 << 50, Now: true},
 		&Revoke{Request: r, Path: "/a/b", Token: 7, Reason: "the deployment is stuck"},
 		&RevocationSeen{Request: r, Number: 1 << 50},
 		&SetACL{Request: r, Version: 1 << 50, AllowLockout: true, List: authz.List{
-			Rules:   []authz.Rule{{Principal: "o*", Path: "/", Verbs: authz.Admin}},
+			Rules:   []authz.Rule{{Principal: "o*", Path: "/", Permissions: authz.Admin}},
 			Quotas:  []authz.Quota{{Principal: "*", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 500}},
 			Revoked: []authz.Revoked{{Principal: "p", Before: 1 << 32}, {Principal: "q", Serial: "1f"}},
 		}},
@@ -73,7 +73,7 @@ func everyCommand() []Command {
 		}},
 		&Spread{Request: r, Path: "/a"},
 		&Drain{Request: r, Range: rangeOf("/a@16+8"), To: "b", Number: 5, For: 1},
-		&GiveRange{Request: r, Number: 5, Digest: 6},
+		&TransferRange{Request: r, Number: 5, Digest: 6},
 		&CopyValues{Request: r, Range: rangeOf("/a"), Number: 5, Values: []CopiedValue{{"/a", "v", 4, "p"}}},
 	}
 }
@@ -153,7 +153,7 @@ func TestCommandFormatsArePinned(t *testing.T) {
 	}
 }
 
-func TestDecodeBatchRefusesDamage(t *testing.T) {
+func TestDecodeBatchRejectsDamage(t *testing.T) {
 	good := AppendBatch(nil, Batch{Time: 1000, Commands: everyCommand()})
 	for n := range good {
 		_, err := DecodeBatch(good[:n])
@@ -250,7 +250,7 @@ func FuzzPoison(f *testing.F) {
 		&Release{Request: Request{Session: 1, Sequence: 4}, Owner: 1, Path: "/b", Token: 3},
 	}}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: []Command{
-		&SetValue{Request: Request{Session: 2, Sequence: 3}, Path: "/a", Token: 1, Data: "v", GoesWithGrant: true},
+		&SetValue{Request: Request{Session: 2, Sequence: 3}, Path: "/a", Token: 1, Data: "v", Ephemeral: true},
 		&SetValue{Request: Request{Session: 1, Sequence: 2}, Path: "/c", Data: "v"},
 		&SetValue{Request: Request{Session: 1, Sequence: 3}, Path: "/c", Checked: true, Version: 4},
 		&Release{Request: Request{Session: 1, Sequence: 4}, Owner: 1, Path: "/a", Token: 1},

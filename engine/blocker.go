@@ -34,18 +34,18 @@ func (e *Engine) obstacles(w *waiter, yield func(blocker) bool) {
 				continue
 			}
 		}
-		if !e.holdersInTheWay(l, w, p.mode, yield) || !e.aheadInTheWay(l, w, e.inTheWayOf(l, s, w, p.mode), yield) {
+		if !e.holdersBlockers(l, w, p.mode, yield) || !e.aheadBlockers(l, w, e.blockersOf(l, s, w, p.mode), yield) {
 			return
 		}
 	}
 	for i := range w.requested {
-		if !e.belowInTheWay(w, &w.requested[i], yield) {
+		if !e.belowBlockers(w, &w.requested[i], yield) {
 			return
 		}
 	}
 }
 
-func (e *Engine) holdersInTheWay(l *lock, w *waiter, m Mode, yield func(blocker) bool) bool {
+func (e *Engine) holdersBlockers(l *lock, w *waiter, m Mode, yield func(blocker) bool) bool {
 	for g := range l.holders.all() {
 		if !e.spendStep() {
 			return false
@@ -62,16 +62,16 @@ func (e *Engine) holdersInTheWay(l *lock, w *waiter, m Mode, yield func(blocker)
 	return true
 }
 
-// inTheWayOf returns the modes in which requests ahead block a request that is queued in mode m.
-func (e *Engine) inTheWayOf(l *lock, s *session, w *waiter, m Mode) mode.Set {
-	ahead := queue.InTheWay(m) & l.modesAhead(w.key)
+// blockersOf returns the modes in which requests ahead block a request that is queued in mode m.
+func (e *Engine) blockersOf(l *lock, s *session, w *waiter, m Mode) mode.Set {
+	ahead := queue.Blockers(m) & l.modesAhead(w.key)
 	if w.inside > 0 {
 		return e.notKeptOut(l.path, s, w.owner, ahead)
 	}
 	return ahead
 }
 
-func (e *Engine) aheadInTheWay(l *lock, w *waiter, modes mode.Set, yield func(blocker) bool) bool {
+func (e *Engine) aheadBlockers(l *lock, w *waiter, modes mode.Set, yield func(blocker) bool) bool {
 	for other := range modes.All() {
 		for ahead := range l.line.waiters.InMode(other, w.key) {
 			if !e.spendStep() || !yield(blocker{lock: l, ahead: ahead}) {
@@ -82,8 +82,8 @@ func (e *Engine) aheadInTheWay(l *lock, w *waiter, modes mode.Set, yield func(bl
 	return true
 }
 
-// belowInTheWay yields the holders below a wanted lock that block the request.
-func (e *Engine) belowInTheWay(w *waiter, want *LockRequest, yield func(blocker) bool) bool {
+// belowBlockers yields the holders below a wanted lock that block the request.
+func (e *Engine) belowBlockers(w *waiter, want *LockRequest, yield func(blocker) bool) bool {
 	if !e.rulesOf(want.Path).Hierarchy {
 		return true
 	}

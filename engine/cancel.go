@@ -14,26 +14,26 @@ func (e *Engine) cancel(s *session, c *Cancel) Result {
 		}
 	}
 	if c.Target <= s.ackedThrough {
-		return e.refuse(ReasonSequenceAcknowledged)
+		return e.reject(ReasonSequenceAcknowledged)
 	}
 	if i, found := s.findReply(c.Target); found {
 		return e.cancelAnswered(s, s.replies[i].result)
 	}
 	if c.Target > s.ackedThrough+ReplyWindow {
-		return e.refuse(ReasonSequenceWindow)
+		return e.reject(ReasonSequenceWindow)
 	}
 	probe.Reached(probe.EngineCancelledBeforeItCame)
-	e.keep(s, c.Target, anyRequest, e.refuse(ReasonCancelled))
+	e.keep(s, c.Target, anyRequest, e.reject(ReasonCancelled))
 	return &Cancelled{Outcome: NeverExecuted, Position: e.position()}
 }
 
 // cancelAnswered returns the outcome of a request that was answered and is not waiting.
-func (e *Engine) cancelAnswered(s *session, answer Result) Result {
-	switch answer := answer.(type) {
+func (e *Engine) cancelAnswered(s *session, response Result) Result {
+	switch response := response.(type) {
 	case *Granted:
-		return e.tooLate(s, answer.Grant.Token, answer.Grant.Token+Token(len(answer.And)), answer.Grant.Waiter)
-	case *Refused:
-		if answer.Reason == ReasonCancelled {
+		return e.tooLate(s, response.Grant.Token, response.Grant.Token+Token(len(response.And)), response.Grant.Waiter)
+	case *Rejected:
+		if response.Reason == ReasonCancelled {
 			return &Cancelled{Outcome: NeverExecuted, Position: e.position()}
 		}
 	}
@@ -43,9 +43,9 @@ func (e *Engine) cancelAnswered(s *session, answer Result) Result {
 // tooLate returns those grants of a request that still exist. Their tokens lie between first and
 // last, and all of them name the request's waiter. first is 0 if the request was not granted.
 func (e *Engine) tooLate(s *session, first, last Token, of WaiterID) Result {
-	answer := &Cancelled{Outcome: WasEnded, Position: e.position()}
+	response := &Cancelled{Outcome: WasEnded, Position: e.position()}
 	if first != 0 {
-		answer.Outcome = WasLost
+		response.Outcome = WasLost
 	}
 	for token, path := range s.own.grants.From(first) {
 		if token > last {
@@ -55,18 +55,18 @@ func (e *Engine) tooLate(s *session, first, last Token, of WaiterID) Result {
 		g, _ := l.holders.get(token)
 		switch grant := l.holder(g); {
 		case grant.Waiter != of: // of another request, or converted since
-		case answer.Outcome == WasGranted:
-			answer.And = append(answer.And, grant)
+		case response.Outcome == WasGranted:
+			response.And = append(response.And, grant)
 		default:
 			probe.Reached(probe.EngineCancelledTooLate)
-			answer.Outcome, answer.Grant = WasGranted, grant
+			response.Outcome, response.Grant = WasGranted, grant
 			if grant.Until != 0 {
-				answer.HoldRemaining = max(0, grant.Until.Sub(e.time))
+				response.HoldRemaining = max(0, grant.Until.Sub(e.time))
 			}
 		}
 	}
-	if len(answer.And) > 0 {
+	if len(response.And) > 0 {
 		probe.Reached(probe.EngineCancelledSeveralTooLate)
 	}
-	return answer
+	return response
 }

@@ -4,7 +4,7 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// checkCapacity refuses a request that would exceed a limit. Waiting requests count as if they were
+// checkCapacity rejects a request that would exceed a limit. Waiting requests count as if they were
 // granted, so a grant never hits a limit.
 func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	missing := 0
@@ -15,16 +15,16 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	}
 	if missing > 0 {
 		own := s.user.share + shareOfEach(w.requested)
-		if refusal := e.exceeded(e.rightsOf(s), limitLocks, uint64(e.limits.Locks), e.locks.Len()+missing, own); refusal != nil {
-			return refusal
+		if rejection := e.exceeded(e.permissionsOf(s), limitLocks, uint64(e.limits.Locks), e.locks.Len()+missing, own); rejection != nil {
+			return rejection
 		}
 	}
 	namespace := ""
 	for i := range w.requested {
 		if next := lockpath.Namespace(w.requested[i].Path); e.acl != nil && missing > 0 && next != namespace {
 			namespace = next
-			if refusal := e.overNamespaceQuota(namespace, func() int { return e.missingIn(w, namespace) }); refusal != nil {
-				return refusal
+			if rejection := e.overNamespaceQuota(namespace, func() int { return e.missingIn(w, namespace) }); rejection != nil {
+				return rejection
 			}
 		}
 		if l, found := e.findLock(w.requested[i].Path); found && l.requests() >= int(e.limits.RequestsPerLock) {
@@ -39,8 +39,8 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	case waits && s.lease != nil && s.user.unclaimed >= e.limits.WaitingLeases():
 		return e.exhausted(limitLeases)
 	}
-	if refusal := e.overMemory(s, w.takes(waits)); refusal != nil {
-		return refusal
+	if rejection := e.overMemory(s, w.takes(waits)); rejection != nil {
+		return rejection
 	}
 	return e.overQuota(s, w, waits)
 }

@@ -10,13 +10,13 @@ import (
 	"lockstep/engine/mode"
 )
 
-// Check returns the refusal that Apply would give cmd in any state, or nil. Nodes call it before
+// Check returns the rejection that Apply would give cmd in any state, or nil. Nodes call it before
 // they propose a command. Apply makes the same checks, because a log may contain anything.
 // Constants bound the fields of a command; Limits bound the state of a partition and are not used
 // here so far.
-func Check(cmd Command, _ Limits) *Refused {
+func Check(cmd Command, _ Limits) *Rejected {
 	if what := cmd.check(); what != "" {
-		return &Refused{Reason: ReasonInvalid, Detail: what}
+		return &Rejected{Reason: ReasonInvalid, Detail: what}
 	}
 	return nil
 }
@@ -28,7 +28,7 @@ func (c *BecomeLeader) check() string {
 	return firstOf(checkText("node", c.Node, MaxNodeBytes), checkSome("node", len(c.Node) > 0), checkSome("term", c.Term > 0))
 }
 
-func (c *Silent) check() string {
+func (c *Unresponsive) check() string {
 	return firstOf(checkDecision(c.Term, c.Session), checkSpan("observed silence", c.Observed, 1, MaxTTL))
 }
 
@@ -127,7 +127,7 @@ func (c *OpenSession) check() string {
 	)
 }
 
-// checkTTL refuses a TTL out of bounds, and a grace period that is not safe for the TTL.
+// checkTTL rejects a TTL out of bounds, and a grace period that is not safe for the TTL.
 func checkTTL(ttl, grace time.Duration) string {
 	if what := checkSpan("TTL", ttl, MinTTL, MaxTTL); what != "" {
 		return what

@@ -10,7 +10,7 @@ import (
 // goroutines may read it at the same time.
 //
 // Numbers are unsigned varints of the shortest form (zigzag for signed numbers). Strings are
-// preceded by their length. Every value has exactly one encoding, and the reader refuses all
+// preceded by their length. Every value has exactly one encoding, and the reader rejects all
 // others. After invalid bytes everything reads as zero. The reader never allocates memory for a
 // length that the data cannot fill.
 //

@@ -5,21 +5,21 @@ import (
 	"lockstep/engine/authz"
 )
 
-// Lengths of the shortest encodings. They allow refusing a count before memory is allocated for it.
+// Lengths of the shortest encodings. They allow rejecting a count before memory is allocated for it.
 const (
-	minRulesBytes     = 8
-	minRightsBytes    = 3
-	minQuotaBytes     = 8
-	minPasswordBytes  = 39
-	minRevokedBytes   = 3
-	minDeadlockBytes  = 5
-	minLinkBytes      = 5
-	minReplyBytes     = 5
-	minOutcomeBytes   = 7
-	minAgeBytes       = 2
-	minOuterBytes     = 2
-	minHolderBytes    = 13
-	minLockDelayBytes = 6
+	minRulesBytes       = 8
+	minPermissionsBytes = 3
+	minQuotaBytes       = 8
+	minPasswordBytes    = 39
+	minRevokedBytes     = 3
+	minDeadlockBytes    = 5
+	minLinkBytes        = 5
+	minReplyBytes       = 5
+	minOutcomeBytes     = 7
+	minAgeBytes         = 2
+	minOuterBytes       = 2
+	minHolderBytes      = 13
+	minLockDelayBytes   = 6
 )
 
 // recordCounts holds the number of records of each kind that follow the header of a snapshot.
@@ -93,10 +93,10 @@ func (x codec) rules(r *rules) codec {
 // accessList encodes an access control list.
 func (x codec) accessList(l *authz.List) codec {
 	x = x.passwords(&l.Passwords)
-	x = elements(x, &l.Rules, minRightsBytes)
+	x = elements(x, &l.Rules, minPermissionsBytes)
 	for i := range l.Rules {
 		r := &l.Rules[i]
-		x = x.string(&r.Principal).string(&r.Path).byte((*byte)(&r.Verbs))
+		x = x.string(&r.Principal).string(&r.Path).byte((*byte)(&r.Permissions))
 	}
 	x = elements(x, &l.Quotas, minQuotaBytes)
 	for i := range l.Quotas {
@@ -159,7 +159,7 @@ func (x codec) sessionRecord(s *session) codec {
 	x = elements(x.uint(&s.lastSequence).uint(&s.ackedThrough), &s.replies, minReplyBytes)
 	for i := range s.replies {
 		r := &s.replies[i]
-		x = x.uint(&r.sequence).uint(&r.fingerprint).answer(&r.result)
+		x = x.uint(&r.sequence).uint(&r.fingerprint).respond(&r.result)
 	}
 	return x.outcomes(s).ages(s)
 }

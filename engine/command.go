@@ -14,7 +14,7 @@ type CommandKind uint8
 // has the fields in their order, unless the codec has a method with the command's name.
 //
 // Commands that come from the service and not from a client carry the term of the leader that decided them. The engine
-// refuses them if their entry has another term.
+// rejects them if their entry has another term.
 type Command interface {
 	Kind() CommandKind
 	header() *Request
@@ -22,10 +22,10 @@ type Command interface {
 	check() string
 }
 
-// onLock is a request that concerns one lock. Its weight and the right that it needs follow from that.
+// onLock is a request that concerns one lock. Its weight and the permission that it needs follow from that.
 type onLock interface {
-	// lock returns the path of the lock, and the right that the request needs there, or 0.
-	lock() (path string, needs authz.Verbs)
+	// lock returns the path of the lock, and the permission that the request needs there, or 0.
+	lock() (path string, needs authz.Permissions)
 }
 
 // Request identifies a mutating request of a session, for exactly-once execution. Every client
@@ -94,10 +94,10 @@ type OpenSession struct {
 //lockstep:command 6
 type EndSession struct{ Request }
 
-// Silent adds Observed to the recorded silence of the session.
+// Unresponsive adds Observed to the recorded silence of the session.
 //
 //lockstep:command 7
-type Silent struct {
+type Unresponsive struct {
 	Term     uint64
 	Session  SessionID
 	Observed time.Duration
@@ -160,7 +160,7 @@ type Release struct {
 	Token Token
 }
 
-func (c *Release) lock() (string, authz.Verbs) { return c.Path, 0 }
+func (c *Release) lock() (string, authz.Permissions) { return c.Path, 0 }
 
 // Cancel cancels the request with sequence Target, whether or not it has arrived.
 //
@@ -183,7 +183,7 @@ type Convert struct {
 	Wait  Waiting
 }
 
-func (c *Convert) lock() (string, authz.Verbs) { return c.Path, authz.Acquire }
+func (c *Convert) lock() (string, authz.Permissions) { return c.Path, authz.Acquire }
 
 // SetRules changes how the locks of a namespace are queued and granted. Zero fields leave their
 // rule unchanged. Path is the namespace (a first path segment), or "/" for all namespaces without
@@ -228,7 +228,7 @@ type Revoke struct {
 	Reason string
 }
 
-func (c *Revoke) lock() (string, authz.Verbs) { return c.Path, authz.Force }
+func (c *Revoke) lock() (string, authz.Permissions) { return c.Path, authz.Force }
 
 // RevocationSeen confirms the revocation with this Number after the client has stopped considering
 // the grant valid.

@@ -12,22 +12,22 @@ import (
 // convert changes the mode of an existing grant. A mode that the current one covers applies at
 // once. Otherwise the request goes ahead of all requests for new grants.
 //
-// Every conversion creates a new token, whether it adds or removes rights. If a weakened grant kept
+// Every conversion creates a new token, whether it adds or removes permissions. If a weakened grant kept
 // its token, that token would become the floor of every grant made beside it, because of the writes
-// made with the stronger rights. Resources would then reject the weakened holder.
+// made with the stronger permissions. Resources would then reject the weakened holder.
 func (e *Engine) convert(s *session, c *Convert) Result {
-	l, g, refusal := e.changeable(s, c.Path, c.Owner, c.Token)
-	if refusal != nil {
-		return refusal
+	l, g, rejection := e.changeable(s, c.Path, c.Owner, c.Token)
+	if rejection != nil {
+		return rejection
 	}
 	if s.asks(c.Owner) {
-		return e.refuse(ReasonAlreadyWaiting)
+		return e.reject(ReasonAlreadyWaiting)
 	}
 	if g.mode == c.Mode {
 		return e.present(l, g)
 	}
 	if g.mode == mode.Permit {
-		return e.refuse(ReasonPermits)
+		return e.reject(ReasonPermits)
 	}
 	if mode.Covers(g.mode, c.Mode) {
 		return e.swapNow(s, l, g.token, c.Mode)
@@ -35,18 +35,18 @@ func (e *Engine) convert(s *session, c *Convert) Result {
 	return e.strengthen(s, l, g, c)
 }
 
-// changeable returns a grant that its holder may convert or extend, or else a refusal. A hold that is over stays over, even if no
+// changeable returns a grant that its holder may convert or extend, or else a rejection. A hold that is over stays over, even if no
 // entry has had the time to end its grant yet.
-func (e *Engine) changeable(s *session, path string, owner OwnerID, token Token) (l *lock, g *grant, refusal Result) {
+func (e *Engine) changeable(s *session, path string, owner OwnerID, token Token) (l *lock, g *grant, rejection Result) {
 	l, found := e.findLock(path)
 	if found {
 		g, found = l.named(s, owner, token)
 	}
 	switch {
 	case !found || logtime.Passed(g.terms().until, e.time):
-		return nil, nil, e.refuse(ReasonNotHolder)
+		return nil, nil, e.reject(ReasonNotHolder)
 	case g.terms().revocation != 0:
-		return nil, nil, e.refuse(ReasonRevoked)
+		return nil, nil, e.reject(ReasonRevoked)
 	}
 	return l, g, nil
 }
@@ -69,24 +69,24 @@ func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
 		return e.held(w)
 	}
 	if other := e.upgradeConflict(l, g, w); other != nil {
-		probe.Reached(probe.EngineRefusedASecondUpgrade)
-		refusal, holder := e.refuse(ReasonUpgradeConflict), l.holder(other)
-		refusal.Holder = &holder
-		return refusal
+		probe.Reached(probe.EngineRejectedASecondUpgrade)
+		rejection, holder := e.reject(ReasonUpgradeConflict), l.holder(other)
+		rejection.Holder = &holder
+		return rejection
 	}
-	if refusal := e.checkCapacity(s, w, true /* waits */); refusal != nil {
-		return refusal
+	if rejection := e.checkCapacity(s, w, true /* waits */); rejection != nil {
+		return rejection
 	}
 	return e.wait(s, w, at, c.Wait)
 }
 
-// present returns the answer for the current state of the grant.
+// present returns the response for the current state of the grant.
 func (e *Engine) present(l *lock, g *grant) Result {
-	answer := &Granted{Grant: l.holder(g), Position: e.position()}
+	response := &Granted{Grant: l.holder(g), Position: e.position()}
 	if g.terms().until != 0 {
-		answer.HoldRemaining = g.terms().until.Sub(e.time)
+		response.HoldRemaining = g.terms().until.Sub(e.time)
 	}
-	return answer
+	return response
 }
 
 // upgradeConflict returns the first holder whose conversion waits for grant g to end, while g's own

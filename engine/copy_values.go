@@ -27,7 +27,7 @@ type CopyValues struct {
 	Request
 	Range routes.Range
 	// Number is that of the source's drain. To delete values, it is the counter of the range's owner at a time without a drain.
-	// The cluster refuses a lower number than it has seen for a path, so the pages of a stalled mover change nothing.
+	// The cluster rejects a lower number than it has seen for a path, so the pages of a stalled mover change nothing.
 	Number Token
 	// Values is sorted by path. It may be empty.
 	Values []CopiedValue
@@ -47,7 +47,7 @@ type copyMark struct {
 	number Token
 }
 
-func (*CopyValues) lock() (string, authz.Verbs) { return everything, authz.Admin }
+func (*CopyValues) lock() (string, authz.Permissions) { return everything, authz.Admin }
 
 func (c *CopyValues) check() string {
 	if len(c.Values) > MaxCopiedValues || EpochOf(c.Number) >= MaxEpoch {
@@ -76,14 +76,14 @@ func (c *CopyValues) weight() int {
 }
 
 func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
-	if refusal := e.checkCopy(c); refusal != nil {
-		return refusal
+	if rejection := e.checkCopy(c); rejection != nil {
+		return rejection
 	}
 	next := *e.federation
 	next.copies = slices.DeleteFunc(slices.Clone(next.copies), func(m copyMark) bool { return m.Range == c.Range })
 	next.copies = append(next.copies, unreached([]copyMark{{c.Range, c.Number}}, next.table.Routes)...)
 	if len(next.copies) > maxCopies {
-		return e.refuseRoutes("the cluster remembers copies in %d ranges of others: move some of these ranges first", maxCopies)
+		return e.rejectRoutes("the cluster remembers copies in %d ranges of others: move some of these ranges first", maxCopies)
 	}
 	e.federation = &next
 	for _, v := range c.Values {
@@ -100,8 +100,8 @@ func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
 }
 
 func (e *Engine) checkCopy(c *CopyValues) Result {
-	if refusal := e.checkConfirmed(); refusal != nil {
-		return refusal
+	if rejection := e.checkConfirmed(); rejection != nil {
+		return rejection
 	}
 	table := e.Routes()
 	later := slices.DeleteFunc(slices.Clone(e.federation.copies), func(m copyMark) bool { return m.number <= c.Number })
@@ -119,7 +119,7 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	}
 	switch {
 	case outdated:
-		return e.refuseRoutes("another mover has moved %v, or has begun to: see `lockstep routes`", c.Range)
+		return e.rejectRoutes("another mover has moved %v, or has begun to: see `lockstep routes`", c.Range)
 	case e.locks.Len()+records > int(e.limits.Locks):
 		return e.exhausted(limitLocks)
 	case int(e.valueBytes)+bytes > int(e.limits.ValueBytes):
@@ -128,7 +128,7 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	return nil
 }
 
-// unreached returns the marks that refuse more pages than the routes alone.
+// unreached returns the marks that reject more pages than the routes alone.
 func unreached(marks []copyMark, all routes.Routes) []copyMark {
 	return slices.DeleteFunc(slices.Clone(marks), func(m copyMark) bool {
 		return !slices.ContainsFunc(all.In(m.Range), func(r routes.Route) bool { return Token(r.Number) < m.number })

@@ -98,7 +98,7 @@ func (g *graph) wayBack(k int32) (way []int32) {
 }
 
 // victim returns the youngest of the requests that are on every cycle through the first request.
-// Refusing any of these breaks all cycles. way is one of the cycles.
+// Rejecting any of these breaks all cycles. way is one of the cycles.
 //
 // A request is on every cycle if no detour leads from the nodes before it on way to the nodes after
 // it.

@@ -19,7 +19,7 @@ type Link struct {
 	Token   Token
 }
 
-// Deadlock is a deadlock that was broken by refusing one of its requests, the victim.
+// Deadlock is a deadlock that was broken by rejecting one of its requests, the victim.
 type Deadlock struct {
 	Position Position
 	Time     LogTime
@@ -38,7 +38,7 @@ type search uint8
 const (
 	// searchInline is for a request that may just have closed a cycle. It has a small budget, and leaves the rest to searchFull.
 	searchInline search = 1
-	// searchFull takes a whole budget. Then it refuses the request, whether or not it found a cycle. That breaks
+	// searchFull takes a whole budget. Then it rejects the request, whether or not it found a cycle. That breaks
 	// every cycle that the request may be on.
 	searchFull search = 2
 	// searchAfterRules has half the budget of searchInline. Then the request keeps waiting unless a cycle was found: it has done nothing.
@@ -49,8 +49,8 @@ const (
 const inlineSearches = 8
 
 // breakDeadlock checks whether a request is on a cycle of requests that wait for each other and
-// could not be served even if all other owners released everything. If so, it refuses one of them:
-// the youngest whose refusal alone breaks every cycle through w. links describes one of these
+// could not be served even if all other owners released everything. If so, it rejects one of them:
+// the youngest whose rejection alone breaks every cycle through w. links describes one of these
 // cycles, starting with the victim.
 //
 // If the search has not decided and got fewer search steps than it may take, breakDeadlock returns sure = false. The request must
@@ -136,7 +136,7 @@ func (e *Engine) awaitedFor(o Outer) bool {
 		l, _ := e.findLock(k.path)
 		g, _ := l.holders.get(token)
 		for _, p := range e.places(make([]place, 0, 8), []LockRequest{{Path: k.path, Mode: g.mode}}) {
-			if l, _ := e.findLock(p.path); l.line != nil && l.line.waiters.Modes().HasAny(queue.InTheWay(p.mode)) {
+			if l, _ := e.findLock(p.path); l.line != nil && l.line.waiters.Modes().HasAny(queue.Blockers(p.mode)) {
 				return true
 			}
 		}
@@ -172,23 +172,23 @@ func (e *Engine) recheckWaiter(w *waiter) {
 	}
 }
 
-// answerInstead returns the answer for a wait that ended in the same entry in which it began. It
+// respondInstead returns the response for a wait that ended in the same entry in which it began. It
 // replaces the recorded outcome of the wait.
-func (e *Engine) answerInstead(w *waiter, links []Link) Result {
+func (e *Engine) respondInstead(w *waiter, links []Link) Result {
 	s, _ := e.sessions.Get(w.session)
 	i := slices.IndexFunc(s.endedWaits, func(o WaitOutcome) bool { return o.Waiter == w.id })
 	outcome := s.endedWaits[i]
 	s.endedWaits = slices.Delete(s.endedWaits, i, i+1)
 	e.keeps(s, -memoryOfOutcome)
 	if outcome.Reason == 0 {
-		return e.grantedAnswer(w, outcome.Token)
+		return e.grantedResponse(w, outcome.Token)
 	}
-	refusal := e.refuse(ReasonDeadlock)
-	refusal.Age, refusal.Links = w.age, links
+	rejection := e.reject(ReasonDeadlock)
+	rejection.Age, rejection.Links = w.age, links
 	if len(s.outers()) > 0 { // it may wait for an outer owner, which its client can recognize
-		refusal.Holder = e.holderInTheWay(w)
+		rejection.Holder = e.holderBlockers(w)
 	}
-	return refusal
+	return rejection
 }
 
 // remember appends a deadlock to the list. If that makes more than DeadlocksKept, it drops the oldest one of the namespace

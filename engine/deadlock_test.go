@@ -14,7 +14,7 @@ import (
 )
 
 // randomOwners are a set of sessions whose owners lock, convert and release at random, under rules that
-// detect deadlocks. In half of the sets, the sessions have principals with different rights.
+// detect deadlocks. In half of the sets, the sessions have principals with different permissions.
 type randomOwners struct {
 	t    *testing.T
 	e    *Engine
@@ -31,9 +31,9 @@ func newRandomOwners(t *testing.T, rng *rand.Rand, scheme Scheme) *randomOwners 
 	}
 	if rng.IntN(2) == 0 {
 		out := c.apply(&SetACL{Request: c.request(1), List: authz.List{Rules: []authz.Rule{
-			{Principal: "*", Path: "/", Verbs: authz.Acquire},
-			{Principal: "0", Path: "/", Verbs: authz.Admin},
-			{Principal: "1", Path: "/a", Verbs: authz.Force},
+			{Principal: "*", Path: "/", Permissions: authz.Acquire},
+			{Principal: "0", Path: "/", Permissions: authz.Admin},
+			{Principal: "1", Path: "/a", Permissions: authz.Force},
 		}}})
 		require.IsType(t, &Done{}, out.Results[0])
 	}
@@ -139,9 +139,9 @@ func (c *randomOwners) twin(v *View) *randomOwners {
 	return &randomOwners{t: c.t, e: e, next: next}
 }
 
-// After every request, every waiter could eventually be served, and every request refused for a
-// deadlock would have waited forever. Each deadlock costs one refusal.
-func TestProp_DeadlocksAreNeitherMissedNorInventedNorRefusedTwice(t *testing.T) {
+// After every request, every waiter could eventually be served, and every request rejected for a
+// deadlock would have waited forever. Each deadlock costs one rejection.
+func TestProp_DeadlocksAreNeitherMissedNorInventedNorRejectedTwice(t *testing.T) {
 	searchesLong(t)
 	broken := 0
 	for seed := range uint64(160) {
@@ -228,7 +228,7 @@ func TestBystandersOfADeadlockWaitOn(t *testing.T) {
 	const n = 1_000
 	d, last := bystanders(t, n)
 	require.IsType(t, &Queued{}, d.do(last))
-	require.EqualValues(t, n+1, d.e.Counts().Waiters, "one was refused")
+	require.EqualValues(t, n+1, d.e.Counts().Waiters, "one was rejected")
 	require.Equal(t, OwnerID(2), d.e.deadlocks[0].Links[0].Owner, "the youngest of the two")
 	require.Less(t, SearchStepsPerEntry-d.e.searchSteps, 30)
 }
@@ -259,7 +259,7 @@ func (d *desk) ask(session int, requested ...[]LockRequest) []Result {
 	return out.Results
 }
 
-// Only a request that waits for more others than an entry may examine is refused.
+// Only a request that waits for more others than an entry may examine is rejected.
 func TestDeadlockTooLargeToSearch(t *testing.T) {
 	const length = 3 * chained
 	d := newDesk(t, 5, SetRules{Scheme: Detect})
@@ -267,7 +267,7 @@ func TestDeadlockTooLargeToSearch(t *testing.T) {
 	d.acquire(0, 1, "/first", NoWait)
 	d.acquire(0, 2, "/first", WaitForever)
 	chain, second := LockRequest{Path: "/chain/00000", Mode: Exclusive}, LockRequest{Path: "/second", Mode: Exclusive}
-	refusedLater := func(requested ...LockRequest) {
+	rejectedLater := func(requested ...LockRequest) {
 		queued := d.ask(0, requested)[0].(*Queued)
 		teams{d}.step(t)
 		ended := d.e.SessionEnded(1)
@@ -276,14 +276,14 @@ func TestDeadlockTooLargeToSearch(t *testing.T) {
 		require.Equal(t, EndDeadlock, ended[0].Reason)
 		d.seen = ended[0].Position
 	}
-	refusedLater(chain)
+	rejectedLater(chain)
 	require.EqualValues(t, length, d.e.Counts().Waiters)
 	require.Empty(t, d.e.deadlocks)
 
 	// A cycle that was found is reported, even if there may be others.
 	d.acquire(4, 1, "/second", NoWait)
 	d.acquire(4, 1, "/first", WaitForever)
-	refusedLater(chain, second)
+	rejectedLater(chain, second)
 	require.Len(t, d.e.deadlocks, 1)
 	require.Len(t, d.e.deadlocks[0].Links, 2)
 }
@@ -303,8 +303,8 @@ func TestDeadlocksAreFoundInLaterEntries(t *testing.T) {
 		d.acquire(s, length, first, WaitForever)
 		requested = append(requested, []LockRequest{{Path: namespace + "/00000"}})
 	}
-	for _, answer := range d.ask(4, requested...) {
-		require.IsType(t, &Queued{}, answer)
+	for _, response := range d.ask(4, requested...) {
+		require.IsType(t, &Queued{}, response)
 	}
 	for len(d.e.deadlocks) < len(requested) {
 		before := len(d.e.deadlocks)
@@ -359,7 +359,7 @@ func TestRoundsGoOn(t *testing.T) {
 	require.Zero(t, r)
 }
 
-// A deadlock that existed before the search was enabled costs one refusal, however many requests
+// A deadlock that existed before the search was enabled costs one rejection, however many requests
 // wait behind its owners.
 func TestDeadlockThatStoodHasOneVictim(t *testing.T) {
 	d, last := bystanders(t, 100)

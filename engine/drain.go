@@ -12,7 +12,7 @@ import (
 // MaxDrain bounds how long a drain lasts unless its mover repeats it.
 const MaxDrain = time.Minute
 
-// Drain begins, prolongs or ends the drain of a range. Meanwhile, new requests and writes without a token are refused with
+// Drain begins, prolongs or ends the drain of a range. Meanwhile, new requests and writes without a token are rejected with
 // ReasonMoving. Holders go on, and queues are served. So a range that is idle under a drain stays idle, and keeps its values.
 //
 // A cluster has one drain at a time. Movers with the same range and target share it.
@@ -30,18 +30,18 @@ type Drain struct {
 
 // Drained answers Drain.
 //
-//lockstep:answer 17
+//lockstep:response 17
 type Drained struct {
 	Number   Token
 	Position Position
 }
 
-// GiveRange routes the range of the drain with Number to its target. This is the commit point of a move.
+// TransferRange routes the range of the drain with Number to its target. This is the commit point of a move.
 //
-// A range may have too many locks to examine in one entry. So the leader proposes the command only after View.RefuseGive.
+// A range may have too many locks to examine in one entry. So the leader proposes the command only after View.RejectGive.
 //
 //lockstep:command 34
-type GiveRange struct {
+type TransferRange struct {
 	Request
 	Number Token
 	// Digest is that of the target's values, read after the target had seen Number.
@@ -59,8 +59,8 @@ type Draining struct {
 const drainIsOver = "the drain has ended, because the mover was too slow, another one has ended it, " +
 	"or the clusters have changed: move again"
 
-func (*Drain) lock() (string, authz.Verbs)     { return everything, authz.Admin }
-func (*GiveRange) lock() (string, authz.Verbs) { return everything, authz.Admin }
+func (*Drain) lock() (string, authz.Permissions)         { return everything, authz.Admin }
+func (*TransferRange) lock() (string, authz.Permissions) { return everything, authz.Admin }
 
 func (c *Drain) check() string {
 	return firstOf(
@@ -68,7 +68,7 @@ func (c *Drain) check() string {
 	)
 }
 
-func (c *GiveRange) check() string {
+func (c *TransferRange) check() string {
 	return firstOf(c.checkHeader(), checkSome("number of a drain", c.Number > 0))
 }
 
@@ -83,19 +83,19 @@ func (st *state) Draining() Draining {
 func (e *Engine) drain(_ *session, c *Drain) Result {
 	d := e.Draining()
 	if c.Number != 0 && c.Number != d.Number {
-		return e.refuseRoutes(drainIsOver)
+		return e.rejectRoutes(drainIsOver)
 	}
-	if refusal := e.checkDrain(c.Range, c.To); refusal != nil {
-		return refusal
+	if rejection := e.checkDrain(c.Range, c.To); rejection != nil {
+		return rejection
 	}
 	if d.Number == 0 {
 		e.lastToken++
 		d = Draining{Range: c.Range, To: c.To, Number: e.lastToken}
 	}
 	if d.Range != c.Range || d.To != c.To {
-		refusal := e.refuseRoutes("another mover is moving %v to %s: try again when it has finished", d.Range, d.To)
-		refusal.RetryAfter = d.Until.Sub(e.time)
-		return refusal
+		rejection := e.rejectRoutes("another mover is moving %v to %s: try again when it has finished", d.Range, d.To)
+		rejection.RetryAfter = d.Until.Sub(e.time)
+		return rejection
 	}
 	d.Until = logtime.Add(e.time, c.For)
 	e.putDrain(d)
@@ -103,22 +103,22 @@ func (e *Engine) drain(_ *session, c *Drain) Result {
 	return &Drained{Number: d.Number, Position: e.position()}
 }
 
-// checkDrain refuses a range that this cluster cannot give to another, and otherwise returns nil.
+// checkDrain rejects a range that this cluster cannot give to another, and otherwise returns nil.
 func (e *Engine) checkDrain(r routes.Range, to string) Result {
-	if refusal := e.checkConfirmed(); refusal != nil {
-		return refusal
+	if rejection := e.checkConfirmed(); rejection != nil {
+		return rejection
 	}
 	table := e.Routes()
 	target, known := table.Clusters.Find(to)
 	switch prefixes := table.Routes.Prefixes(); {
 	case !known || target.State() != routes.Active || to == table.Cluster:
-		return e.refuseRoutes("%s is not another active cluster of the federation: see `lockstep routes`", to)
+		return e.rejectRoutes("%s is not another active cluster of the federation: see `lockstep routes`", to)
 	case (r.Slots != 0) != table.Routes.IsSpread(r.Prefix):
-		return e.refuseRoutes("%v cannot move: a spread namespace moves in slots, and any other as a whole", r)
+		return e.rejectRoutes("%v cannot move: a spread namespace moves in slots, and any other as a whole", r)
 	case !slices.Equal(table.Routes.In(r).Owners(), []string{table.Cluster}):
-		return e.refuseRoutes("cluster %s does not own all of %v: see `lockstep routes`", table.Cluster, r)
+		return e.rejectRoutes("cluster %s does not own all of %v: see `lockstep routes`", table.Cluster, r)
 	case len(prefixes) > routes.MaxNamespaces && !slices.Contains(prefixes, r.Prefix):
-		return e.refuseRoutes("at most %d namespaces can have routes: move / instead, or spread a large namespace", routes.MaxNamespaces)
+		return e.rejectRoutes("at most %d namespaces can have routes: move / instead, or spread a large namespace", routes.MaxNamespaces)
 	}
 	return nil
 }
@@ -136,29 +136,29 @@ func (e *Engine) lapseDrain() {
 	}
 }
 
-// RefuseGive returns why a GiveRange must not be proposed, or nil. Any view will do, because an idle range does not change under
-// its drain, and the engine refuses the command after that. It takes time in proportion to the locks of the namespace.
-func (v *View) RefuseGive(c *GiveRange) *Refused {
+// RejectGive returns why a TransferRange must not be proposed, or nil. Any view will do, because an idle range does not change under
+// its drain, and the engine rejects the command after that. It takes time in proportion to the locks of the namespace.
+func (v *View) RejectGive(c *TransferRange) *Rejected {
 	d := v.Draining()
 	switch {
 	case c.Number > v.lastToken:
-		return &Refused{Reason: ReasonRoutes, Detail: "the drain has not begun"}
+		return &Rejected{Reason: ReasonRoutes, Detail: "the drain has not begun"}
 	case c.Number != d.Number:
 		return nil // the engine knows whether an earlier copy has succeeded
 	}
 	switch summary := v.Summarize(d.Range); {
 	case summary.Busy > 0:
-		return &Refused{Reason: ReasonRoutes, Detail: "the range is still in use: wait until it is idle"}
+		return &Rejected{Reason: ReasonRoutes, Detail: "the range is still in use: wait until it is idle"}
 	case summary.Digest != c.Digest:
-		return &Refused{Reason: ReasonRoutes, Detail: "the values of the target differ from those of the source: move again"}
+		return &Rejected{Reason: ReasonRoutes, Detail: "the values of the target differ from those of the source: move again"}
 	}
 	return nil
 }
 
-func (e *Engine) giveRange(s *session, c *GiveRange) Result {
+func (e *Engine) transferRange(s *session, c *TransferRange) Result {
 	d := e.Draining()
 	if c.Number != d.Number {
-		return e.refuseRoutes(drainIsOver)
+		return e.rejectRoutes(drainIsOver)
 	}
 	next := *e.Routes()
 	next.Routes = next.Routes.With(routes.Route{Range: d.Range, Cluster: d.To, Number: uint64(e.lastToken + 1)})

@@ -27,7 +27,7 @@ func (w *world) routesOne(t *rapid.T) Command {
 	case kind < 4:
 		return &Drain{Request: header, Range: r, To: "there", For: MaxDrain}
 	case kind < 6:
-		return &GiveRange{Request: header, Number: w.known.Draining().Number}
+		return &TransferRange{Request: header, Number: w.known.Draining().Number}
 	case kind < 7:
 		return &Spread{Request: header, Path: "/a"}
 	case kind < 8:
@@ -39,7 +39,7 @@ func (w *world) routesOne(t *rapid.T) Command {
 	return &SetRoutes{Request: header, Table: back}
 }
 
-// RefuseGive relies on this.
+// RejectGive relies on this.
 func TestProp_IdleRangeDoesNotChangeUnderItsDrain(t *testing.T) {
 	compared := 0
 	rapid.Check(t, func(t *rapid.T) {

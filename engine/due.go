@@ -57,7 +57,7 @@ func (e *Engine) fireDue() {
 			e.endWait(item.waiter, EndWaitTimedOut)
 		case dueHold:
 			e.spend(lockpath.Depth(item.path))
-			e.endGrant(item.path, item.token, EndHoldEnded)
+			e.endGrant(item.path, item.token, EndHoldExpired)
 		case dueLockDelay:
 			e.spend(lockpath.Depth(item.path))
 			e.reopen(item.path, key.since)

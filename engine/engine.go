@@ -180,9 +180,9 @@ func (e *Engine) NoteIndex(index uint64) { e.index = max(e.index, index) }
 
 // execute executes one command.
 func (e *Engine) execute(c Command) Result {
-	if refusal := Check(c, e.limits); refusal != nil {
-		refusal.Position = e.position()
-		return refusal
+	if rejection := Check(c, e.limits); rejection != nil {
+		rejection.Position = e.position()
+		return rejection
 	}
 	if c.header() == nil {
 		return e.decide(c)
@@ -198,8 +198,8 @@ func (e *Engine) emit(ev Event) Position {
 	return ev.Position
 }
 
-// position returns the position of the last event. Before a client gets an answer, it is told of
-// all its events up to the answer's position.
+// position returns the position of the last event. Before a client gets a response, it is told of
+// all its events up to the response's position.
 func (e *Engine) position() Position {
 	return Position{Index: e.index, N: uint32(len(e.events))}
 }

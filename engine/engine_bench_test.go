@@ -23,8 +23,8 @@ func openSessions(tb testing.TB, n int) *Engine {
 	}
 	for chunk := range chunks(batch, MaxBatchCommands) {
 		for _, r := range e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: 1, Commands: chunk}}).Results {
-			if refused, bad := r.(*Refused); bad {
-				require.FailNow(tb, "set-up refused", "%+v", refused)
+			if rejected, bad := r.(*Rejected); bad {
+				require.FailNow(tb, "set-up rejected", "%+v", rejected)
 			}
 		}
 	}

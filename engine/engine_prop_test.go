@@ -66,7 +66,7 @@ func neverHappened(happened map[string]int) (missing []string) {
 	}
 	for _, name := range reasonNames {
 		if name != "" {
-			want("refused " + name)
+			want("rejected " + name)
 		}
 	}
 	for o := NeverExecuted; o <= WasLost; o++ {
@@ -108,8 +108,8 @@ func count(happened map[string]int, out Outcome) {
 	}
 	for _, r := range out.Results {
 		switch r := r.(type) {
-		case *Refused:
-			happened["refused "+r.Reason.String()]++
+		case *Rejected:
+			happened["rejected "+r.Reason.String()]++
 		case *Cancelled:
 			happened["cancelled "+r.Outcome.String()]++
 		}
@@ -177,7 +177,7 @@ func unplaced(t require.TestingT, out Outcome) (lines []string) {
 			c := *r
 			c.Position, c.Grant.Since = Position{}, Position{}
 			lines = append(lines, fmt.Sprintf("%+v", &c))
-		case *Refused:
+		case *Rejected:
 			c := *r
 			c.Position = Position{}
 			if c.Holder != nil {
@@ -230,7 +230,7 @@ func TestProp_BatchingChangesNothing(t *testing.T) {
 	})
 }
 
-// A request that is repeated at once gets the same answer again and changes nothing.
+// A request that is repeated at once gets the same response again and changes nothing.
 func TestProp_RetriesChangeNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
@@ -250,13 +250,13 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 				continue // an ended session cannot answer a retry
 			}
 			switch entry.Commands[0].(type) {
-			case *BecomeLeader, *Tick, *Silent, *Alive, *ExpireSession, *RaiseClusterVersion:
+			case *BecomeLeader, *Tick, *Unresponsive, *Alive, *ExpireSession, *RaiseClusterVersion:
 				continue // these do not come from clients, and a leader does not repeat them
 			}
 			require.Empty(t, again.Events)
 			require.True(t, bytes.Equal(before, without(e)), "the state has changed")
-			r, refused := first.Results[0].(*Refused)
-			if keys, is := again.Results[0].(*Keys); is && refused && !keys.Changed {
+			r, rejected := first.Results[0].(*Rejected)
+			if keys, is := again.Results[0].(*Keys); is && rejected && !keys.Changed {
 				continue // a receipt says only that nothing has changed
 			}
 			if c, is := entry.Commands[0].(*ChangeKeys); is {
@@ -264,8 +264,8 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 					continue // memory is full
 				}
 			}
-			if refused && entry.Commands[0].Kind() == KindAcquireLease {
-				same := again.Results[0].(*Refused)
+			if rejected && entry.Commands[0].Kind() == KindAcquireLease {
+				same := again.Results[0].(*Rejected)
 				require.Equal(t, []any{r.Reason, r.Cause}, []any{same.Reason, same.Cause})
 				continue // a receipt keeps no more
 			}

@@ -37,7 +37,7 @@ type Event struct {
 	Count    uint32
 	Permits  uint32
 	// Further is set if the previous event has reported the same change of a wait, at another lock of the request. Clients do
-	// not get this field, because they may have no right to know of that lock.
+	// not get this field, because they may have no permission to know of that lock.
 	Further bool
 	// Command is the number of the command in the entry that caused the event, from 1. It is 0 if none
 	// did.
@@ -58,13 +58,13 @@ type Event struct {
 	Term  uint64
 	// Revocation is the number of a revocation.
 	Revocation uint64
-	// Age is the age of an owner that has to yield; see Refused.
+	// Age is the age of an owner that has to yield; see Rejected.
 	Age uint64
 	// Name is the node or the principal, depending on Kind.
 	Name  string
 	Value *Value
 	// Client is the client whose request or session the event is about. It is set with events of
-	// sessions, waits, grants, values, rules and rights, unless the grant had no owner any more.
+	// sessions, waits, grants, values, rules and permissions, unless the grant had no owner any more.
 	Client *Client
 	// Revoker is the operator who revoked the grant.
 	Revoker *Revoker

@@ -16,16 +16,16 @@ const (
 // Explained is a waiting request with the reasons why it waits.
 type Explained struct {
 	Waiter Waiter
-	By     []InTheWay
+	By     []Blocker
 	// More is set if By is incomplete.
 	More bool
 	// Hidden is set if there are further blockers that the reader may not see; see FilteredView.
 	Hidden bool
 }
 
-// InTheWay is one reason why a request waits at the lock Path, where it is queued in Mode. Exactly
+// Blocker is one reason why a request waits at the lock Path, where it is queued in Mode. Exactly
 // one of Holder, LockDelay and Ahead is set. Mode is 0 if Path lies below the wanted lock.
-type InTheWay struct {
+type Blocker struct {
 	Path   string
 	Mode   Mode
 	Holder *Grant
@@ -64,7 +64,7 @@ func (e *Engine) explainAll(path string, limit int) (all []Explained) {
 
 func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
 	x := Explained{Waiter: queued.info(path, ahead)}
-	tell := func(o InTheWay) bool {
+	tell := func(o Blocker) bool {
 		x.More = len(x.By) == MaxObstacles
 		if !x.More {
 			x.By = append(x.By, o)
@@ -84,22 +84,22 @@ func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
 			want := w.wanted(p.path)
 			return o.permit && l.taken+want.Permits <= want.Of || tell(e.holding(o, p.mode)) // not a blocker if enough permits are free
 		}
-		if !e.holdersInTheWay(l, w, p.mode, holder) {
+		if !e.holdersBlockers(l, w, p.mode, holder) {
 			return x
 		}
-		if first := firstAhead(l, w, e.inTheWayOf(l, s, w, p.mode)); first != nil {
+		if first := firstAhead(l, w, e.blockersOf(l, s, w, p.mode)); first != nil {
 			info := first.info(l.path, l.line.waiters.Ahead(first.key))
-			if !tell(InTheWay{Path: p.path, Mode: p.mode, Ahead: &info}) {
+			if !tell(Blocker{Path: p.path, Mode: p.mode, Ahead: &info}) {
 				return x
 			}
 		}
 	}
 	for i := range w.requested {
-		if !e.belowInTheWay(w, &w.requested[i], func(o blocker) bool { return tell(e.holding(o, 0)) }) {
+		if !e.belowBlockers(w, &w.requested[i], func(o blocker) bool { return tell(e.holding(o, 0)) }) {
 			return x
 		}
 	}
-	e.lockDelaysInTheWay(w, tell)
+	e.lockDelaysBlockers(w, tell)
 	return x
 }
 
@@ -115,9 +115,9 @@ func (e *Engine) detached(queued *waiter) *waiter {
 }
 
 // holding describes a holder that blocks a request.
-func (e *Engine) holding(o blocker, m Mode) InTheWay {
+func (e *Engine) holding(o blocker, m Mode) Blocker {
 	holder := o.lock.listed(o.grant)
-	at := InTheWay{Path: o.lock.path, Mode: m, Holder: &holder}
+	at := Blocker{Path: o.lock.path, Mode: m, Holder: &holder}
 	if s, lives := e.sessions.Get(holder.Session); lives {
 		at.WaitsFor, at.Nested = e.awaitedBy(s, holder.Owner)
 	}
@@ -149,9 +149,9 @@ func firstAhead(l *lock, w *waiter, modes mode.Set) (first *waiter) {
 	return first
 }
 
-// lockDelaysInTheWay reports the lock delays that keep a request waiting, at its places and below
+// lockDelaysBlockers reports the lock delays that keep a request waiting, at its places and below
 // the locks it wants.
-func (e *Engine) lockDelaysInTheWay(w *waiter, tell func(InTheWay) bool) {
+func (e *Engine) lockDelaysBlockers(w *waiter, tell func(Blocker) bool) {
 	at := func(l *lock, as Mode, wanted Mode, announced bool) bool {
 		if l.line == nil {
 			return true
@@ -162,7 +162,7 @@ func (e *Engine) lockDelaysInTheWay(w *waiter, tell func(InTheWay) bool) {
 			if announced {
 				has = mode.Intent(has)
 			}
-			if queue.InTheWay(wanted).Has(has) && !tell(InTheWay{Path: l.path, Mode: as, LockDelay: &c}) {
+			if queue.Blockers(wanted).Has(has) && !tell(Blocker{Path: l.path, Mode: as, LockDelay: &c}) {
 				return false
 			}
 		}

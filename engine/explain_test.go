@@ -46,10 +46,10 @@ func TestExplainTellsOfLockDelaysAboveAndBelow(t *testing.T) {
 	open(&Acquire{Request: next(), Owner: 3, Path: "/a/b/c", Mode: Exclusive, Wait: WaitForever})
 	whole, part := s.engine.Explain("/a", 9), s.engine.Explain("/a/b/c", 9)
 	closed := &LockDelay{Mode: Shared, Token: 1, Until: LogTime(2*time.Second + time.Hour)}
-	require.Equal(t, []InTheWay{{Path: "/a/b", LockDelay: closed}}, whole[0].By)
+	require.Equal(t, []Blocker{{Path: "/a/b", LockDelay: closed}}, whole[0].By)
 	require.Len(t, part[0].By, 2)
 	require.EqualValues(t, 1, part[0].By[0].Ahead.ID, "who requested the whole came first")
-	require.Equal(t, InTheWay{Path: "/a/b", Mode: IntentExclusive, LockDelay: closed}, part[0].By[1])
+	require.Equal(t, Blocker{Path: "/a/b", Mode: IntentExclusive, LockDelay: closed}, part[0].By[1])
 }
 
 // With -race: what a view reports about sessions and waiters does not change while the engine

@@ -8,7 +8,7 @@ import (
 )
 
 // Extend moves the end of the grant with Token to Hold from now, unless it already ends later. Token
-// may also be one that the grant had before a conversion. The answer is Granted.
+// may also be one that the grant had before a conversion. The response is Granted.
 //
 // A hold never becomes shorter. So whatever a client has heard about its end stays safe, in whichever order requests and
 // answers arrive.
@@ -22,7 +22,7 @@ type Extend struct {
 	Hold  time.Duration
 }
 
-func (c *Extend) lock() (string, authz.Verbs) { return c.Path, authz.Acquire }
+func (c *Extend) lock() (string, authz.Permissions) { return c.Path, authz.Acquire }
 
 func (c *Extend) check() string {
 	return firstOf(
@@ -33,9 +33,9 @@ func (c *Extend) check() string {
 
 // extend moves the end of a hold.
 func (e *Engine) extend(s *session, c *Extend) Result {
-	l, g, refusal := e.changeable(s, c.Path, c.Owner, c.Token)
-	if refusal != nil {
-		return refusal
+	l, g, rejection := e.changeable(s, c.Path, c.Owner, c.Token)
+	if rejection != nil {
+		return rejection
 	}
 	return e.present(e.prolong(s, l, g, c.Hold))
 }

@@ -21,7 +21,7 @@ type federation struct {
 	copies []copyMark
 }
 
-// movingHint is the RetryAfter of refusals during a drain. An idle range moves in about this time.
+// movingHint is the RetryAfter of rejections during a drain. An idle range moves in about this time.
 const movingHint = 50 * time.Millisecond
 
 // Routes returns the cluster's table without its Counter, or nil if the cluster belongs to no federation. It returns the same
@@ -60,35 +60,35 @@ func (s *FilteredView) Draining() Draining {
 	return s.view.Draining()
 }
 
-// RefuseRead returns the refusal of a read of a prefix that the cluster does not serve, and otherwise nil. Every confirmed
+// RejectRead returns the rejection of a read of a prefix that the cluster does not serve, and otherwise nil. Every confirmed
 // cluster answers for "/" and for a spread namespace, with the part that it serves.
-func (s *FilteredView) RefuseRead(prefix string) *Refused {
+func (s *FilteredView) RejectRead(prefix string) *Rejected {
 	table := s.view.Routes()
 	switch {
 	case table == nil:
 		return nil
 	case prefix != routes.Root && !table.Routes.IsSpread(prefix):
-		return s.view.refuseForeign(prefix)
+		return s.view.rejectForeign(prefix)
 	case !table.Confirmed:
-		return routeRefusal(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
+		return routeRejection(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
 	}
 	return nil
 }
 
-func routeRefusal(reason Reason, cause Cause, retryAfter time.Duration) *Refused {
-	return &Refused{Reason: reason, Detail: detail(reason, cause), Cause: cause, RetryAfter: retryAfter}
+func routeRejection(reason Reason, cause Cause, retryAfter time.Duration) *Rejected {
+	return &Rejected{Reason: reason, Detail: detail(reason, cause), Cause: cause, RetryAfter: retryAfter}
 }
 
-// refuseForeign refuses a path that the cluster does not serve, and otherwise returns nil.
-func (st *state) refuseForeign(path string) *Refused {
+// rejectForeign rejects a path that the cluster does not serve, and otherwise returns nil.
+func (st *state) rejectForeign(path string) *Rejected {
 	table := st.Routes()
 	if table.Serves(path) {
 		return nil
 	}
 	if owner := table.Routes.Find(path).Cluster; owner != "" && owner != table.Cluster {
-		return routeRefusal(ReasonMoved, Cause{Cluster: owner}, 0)
+		return routeRejection(ReasonMoved, Cause{Cluster: owner}, 0)
 	}
-	return routeRefusal(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
+	return routeRejection(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
 }
 
 // use is a path that a command needs. isNew is set if the command could make the path busy or change its value while it is idle.
@@ -120,8 +120,8 @@ func (e *Engine) usesOf(s *session, c Command) (uses []use) {
 	return uses
 }
 
-// checkRoutes refuses a command whose paths this cluster may not serve now, and otherwise returns nil. Callers look for the answer
-// to an earlier copy first, and check the rights.
+// checkRoutes rejects a command whose paths this cluster may not serve now, and otherwise returns nil. Callers look for the response
+// to an earlier copy first, and check the permissions.
 func (e *Engine) checkRoutes(s *session, c Command) Result {
 	if e.federation == nil {
 		return nil
@@ -130,30 +130,30 @@ func (e *Engine) checkRoutes(s *session, c Command) Result {
 	if len(uses) == 0 {
 		return nil
 	}
-	refusal := e.refuseUses(uses)
-	if refusal == nil {
+	rejection := e.rejectUses(uses)
+	if rejection == nil {
 		return nil
 	}
-	refusal.Position = e.position()
-	return refusal
+	rejection.Position = e.position()
+	return rejection
 }
 
-func (e *Engine) refuseUses(uses []use) *Refused {
+func (e *Engine) rejectUses(uses []use) *Rejected {
 	table, drain, first := e.federation.table, e.federation.drain, uses[0].path
-	if refusal := e.refuseForeign(first); refusal != nil {
-		return refusal // only its owner knows whether it has the other paths
+	if rejection := e.rejectForeign(first); rejection != nil {
+		return rejection // only its owner knows whether it has the other paths
 	}
 	for _, u := range uses {
 		if table.Routes.IsSpread(u.path) {
-			return routeRefusal(ReasonSpread, Cause{}, 0)
+			return routeRejection(ReasonSpread, Cause{}, 0)
 		}
 		if u.path != first && (!table.Serves(u.path) || !moveTogether(table.Routes, first, u.path)) {
-			return routeRefusal(ReasonApart, Cause{}, 0)
+			return routeRejection(ReasonCrossShard, Cause{}, 0)
 		}
 	}
 	for _, u := range uses {
 		if u.isNew && drain.Number != 0 && table.Routes.Contains(drain.Range, u.path) {
-			return routeRefusal(ReasonMoving, Cause{}, movingHint)
+			return routeRejection(ReasonMoving, Cause{}, movingHint)
 		}
 	}
 	return nil
@@ -167,17 +167,17 @@ func moveTogether(all routes.Routes, a, b string) bool {
 	return lockpath.Namespace(a) == lockpath.Namespace(b) && routes.Slot(a) == routes.Slot(b)
 }
 
-// checkLeaseRoutes is checkRoutes for a new lease. Its refusal leaves no receipt, so that the caller can try again with the same secret.
+// checkLeaseRoutes is checkRoutes for a new lease. Its rejection leaves no receipt, so that the caller can try again with the same secret.
 func (e *Engine) checkLeaseRoutes(principal string, request *Acquire) Result {
-	refusal := e.checkRoutes(nil, request)
-	if refusal == nil {
+	rejection := e.checkRoutes(nil, request)
+	if rejection == nil {
 		return nil
 	}
-	of := e.RightsOf(principal)
+	of := e.PermissionsOf(principal)
 	if slices.ContainsFunc(request.appendRequested(nil), func(want LockRequest) bool { return !of.May(authz.Acquire, want.Path) }) {
-		return nil // it is refused as forbidden, and learns nothing of the routes
+		return nil // it is rejected as forbidden, and learns nothing of the routes
 	}
-	return refusal
+	return rejection
 }
 
 // routeFloor returns the lowest floor of a grant on a path. The records of the path may be older than its last move.
@@ -199,9 +199,9 @@ func (f *federation) unconfirm(first Token) *federation {
 	return &federation{table: &table}
 }
 
-// refuseRoutes refuses an operator's command for the table or for a move.
-func (e *Engine) refuseRoutes(format string, args ...any) *Refused {
-	return &Refused{Reason: ReasonRoutes, Detail: fmt.Sprintf(format, args...), Position: e.position()}
+// rejectRoutes rejects an operator's command for the table or for a move.
+func (e *Engine) rejectRoutes(format string, args ...any) *Rejected {
+	return &Rejected{Reason: ReasonRoutes, Detail: fmt.Sprintf(format, args...), Position: e.position()}
 }
 
 // routesWellFormed: the table is valid and has no number from the future, and only a range that the cluster serves is drained.

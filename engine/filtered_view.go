@@ -8,7 +8,7 @@ import (
 )
 
 // FilteredView is a View as one principal may see it. What the principal may not read does not exist in it.
-// Nodes answer clients from a FilteredView only, so that no answer can forget a check.
+// Nodes answer clients from a FilteredView only, so that no response can forget a check.
 type FilteredView struct {
 	view      *View
 	principal string
@@ -17,7 +17,7 @@ type FilteredView struct {
 
 // For returns the view as a principal may see it.
 func (v *View) For(principal string) *FilteredView {
-	return &FilteredView{view: v, principal: principal, of: v.RightsOf(principal)}
+	return &FilteredView{view: v, principal: principal, of: v.PermissionsOf(principal)}
 }
 
 // Unfiltered returns a FilteredView that hides nothing, for the node itself.

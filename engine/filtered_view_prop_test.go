@@ -30,7 +30,7 @@ func TestProp_FilteredViewHidesWhatIsUnreadable(t *testing.T) {
 		for _, path := range append([]string{"/", "/a/b/c"}, propPaths...) {
 			for _, principal := range []string{"*", "p", "q"} {
 				if pick(t, 8, "rule") == 0 {
-					list.Rules = append(list.Rules, authz.Rule{Principal: principal, Path: path, Verbs: authz.Verbs(1 << pick(t, 5, "verb"))})
+					list.Rules = append(list.Rules, authz.Rule{Principal: principal, Path: path, Permissions: authz.Permissions(1 << pick(t, 5, "verb"))})
 				}
 			}
 		}

@@ -184,12 +184,12 @@ func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revo
 	if s != nil {
 		s.grantsChanged = at
 		e.noteLoss(s, reason)
-		if reason == EndHoldEnded && s.state == SessionJeopardy {
-			probe.Reached(probe.EngineHoldEndedInJeopardy)
+		if reason == EndHoldExpired && s.state == SessionJeopardy {
+			probe.Reached(probe.EngineHoldExpiredInJeopardy)
 		}
 	}
 	e.dropValue(l, &g, reason, ev.Client)
-	if g.terms().delay > 0 && (reason == EndSessionExpired || reason == EndHoldEnded || reason == EndBroken) {
+	if g.terms().delay > 0 && (reason == EndSessionExpired || reason == EndHoldExpired || reason == EndBroken) {
 		e.close(l, &g, maker) // replaces the grant, so what the grant blocked stays blocked
 	} else {
 		l.part(g.mode, g.terms().permits)

@@ -155,7 +155,7 @@ func (g *graph) follow(i int32) {
 		}
 		l, _ := g.findLock(p.path)
 		others, own := l.granted.Set(), mode.Set(0)
-		if !queue.InTheWay(p.mode).HasAny(others | l.modesAhead(w.key)) {
+		if !queue.Blockers(p.mode).HasAny(others | l.modesAhead(w.key)) {
 			continue
 		}
 		if w.inside > 0 {
@@ -164,7 +164,7 @@ func (g *graph) follow(i int32) {
 				continue
 			}
 		}
-		for m := range (queue.InTheWay(p.mode) & others).All() {
+		for m := range (queue.Blockers(p.mode) & others).All() {
 			switch {
 			case m == mode.Permit:
 				g.linkPool(i, s, l)
@@ -203,7 +203,7 @@ func (g *graph) holders(l *lock, m Mode) int32 {
 func (g *graph) linkPool(i int32, s *session, l *lock) {
 	w, n := g.nodes[i].waiter, g.holders(l, mode.Permit)
 	want := permitRequest{node: i, permits: int64(w.wanted(l.path).Permits)}
-	if has, held := l.ofOwner(s, w.owner); held && inTheWay(has) {
+	if has, held := l.ofOwner(s, w.owner); held && blockers(has) {
 		want.permits -= int64(has.terms().permits)
 		g.counting(l, mode.Permit, func(to int32, has *grant) {
 			if !w.owns(has) {
@@ -236,7 +236,7 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 			if !g.spendStep() {
 				return
 			}
-			if as(has.mode) == m && inTheWay(has) {
+			if as(has.mode) == m && blockers(has) {
 				if to, waits := g.unfinished(Outer{has.session, has.owner}); waits {
 					yield(to, has)
 				}
@@ -293,7 +293,7 @@ func (g *graph) carrying(l *lock, m Mode, announced bool, yield func(to int32, h
 
 // counted returns a grant of an owner that counts at a lock in mode m, or nil.
 func (g *graph) counted(l *lock, m Mode, announced bool, s *session, owner OwnerID) *grant {
-	if has, held := l.ofOwner(s, owner); held && has.mode == m && inTheWay(has) {
+	if has, held := l.ofOwner(s, owner); held && has.mode == m && blockers(has) {
 		return has
 	}
 	if !announced {
@@ -304,22 +304,22 @@ func (g *graph) counted(l *lock, m Mode, announced bool, s *session, owner Owner
 			break
 		}
 		below, _ := g.findLock(k.path)
-		if has, _ := below.holders.get(token); inTheWay(has) {
+		if has, _ := below.holders.get(token); blockers(has) {
 			return has
 		}
 	}
 	return nil
 }
 
-// inTheWay reports whether a grant stays until its owner releases it.
-func inTheWay(has *grant) bool {
+// blockers reports whether a grant stays until its owner releases it.
+func blockers(has *grant) bool {
 	return has.terms().revocation == 0
 }
 
 // linkAhead makes a request, queued at a lock in mode m, wait for the requests ahead of it.
 func (g *graph) linkAhead(i int32, s *session, l *lock, m Mode) {
 	w, first := g.nodes[i].waiter, g.nodes[0].waiter
-	modes := g.inTheWayOf(l, s, w, m)
+	modes := g.blockersOf(l, s, w, m)
 	for as := range modes.All() {
 		if v, found := l.line.ranks.before(as, w.key); found {
 			g.link(edge{from: i, to: g.specialAhead(l, as, v), blocks: true})
@@ -364,7 +364,7 @@ func (g *graph) specialAhead(l *lock, m Mode, v *waiter) (last int32) {
 // represent the others as well.
 func (g *graph) plainAhead(i int32, l *lock, m, as Mode) {
 	w := g.nodes[i].waiter
-	covered := w.inside == 0 && queue.InTheWay(as)&^queue.InTheWay(m) == 0
+	covered := w.inside == 0 && queue.Blockers(as)&^queue.Blockers(m) == 0
 	more := 2
 	add := func(v *waiter) {
 		if s, _ := g.sessions.Get(v.session); g.fit(s, v) {

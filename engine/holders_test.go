@@ -89,12 +89,12 @@ func TestUpgradeThatManyYoungerUpgradesAreInTheWayOf(t *testing.T) {
 			g := d.do(&Acquire{Request: d.header(1), Owner: OwnerID(i + 1), Path: "/hot", Mode: IntentShared}).(*Granted).Grant
 			d.do(convert(g, Shared))
 		}
-		answer := (&randomOwners{t: t, e: d.e}).apply(convert(old, Exclusive)).Results[0]
-		if 2*stepsPerWound*n < SearchStepsPerEntry { // checking the right to wound costs as much as wounding
-			require.IsType(t, &Queued{}, answer)
+		response := (&randomOwners{t: t, e: d.e}).apply(convert(old, Exclusive)).Results[0]
+		if 2*stepsPerWound*n < SearchStepsPerEntry { // checking the permission to wound costs as much as wounding
+			require.IsType(t, &Queued{}, response)
 			require.EqualValues(t, 1, d.e.Counts().Waiters)
 		} else {
-			require.Equal(t, ReasonUpgradeConflict, answer.(*Refused).Reason)
+			require.Equal(t, ReasonUpgradeConflict, response.(*Rejected).Reason)
 		}
 		var snapshot bytes.Buffer
 		require.NoError(t, d.e.View().WriteSnapshot(&snapshot))

@@ -109,12 +109,12 @@ type SessionInfo struct {
 	SecretHash [32]byte
 	TTL        time.Duration
 	Grace      time.Duration
-	// Silence is how long the session was silent according to the log.
-	Silence    time.Duration
-	Grants     uint32
-	Waiters    uint32
-	Opened     Position
-	OpenedTime LogTime
+	// Unresponsive is how long the session was silent according to the log.
+	Unresponsive time.Duration
+	Grants       uint32
+	Waiters      uint32
+	Opened       Position
+	OpenedTime   LogTime
 	// GrantsChanged is the position of the last change to the session's grants.
 	GrantsChanged Position
 	LastSequence  uint64

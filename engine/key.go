@@ -12,10 +12,10 @@ import (
 // A key is a lease of one exclusive lock, as clients of Redis take them. It has a value instead of a secret, is found by its
 // path, and never waits. Callers compare the value themselves, and then make their change depend on the token that came with it.
 
-// ChangeKeys makes all its changes if all keys are as the caller expects, and otherwise none. The answer is Keys in both cases.
+// ChangeKeys makes all its changes if all keys are as the caller expects, and otherwise none. The response is Keys in both cases.
 // The secret identifies the request: only its first copy can have an effect.
 //
-// The principal needs the right to read each key, to acquire those that it puts or holds, and to force those of other principals.
+// The principal needs the permission to read each key, to acquire those that it puts or holds, and to force those of other principals.
 //
 //lockstep:command 27
 type ChangeKeys struct {
@@ -25,7 +25,7 @@ type ChangeKeys struct {
 	Host       string
 	// Keys is sorted by path. The paths have the same number of segments, so no key lies below another.
 	Keys []KeyChange
-	// IsRetry is set if another copy of the request may be in flight. Only a receipt can stop that one, so DryRun gives no answer.
+	// IsRetry is set if another copy of the request may be in flight. Only a receipt can stop that one, so DryRun gives no response.
 	IsRetry bool
 }
 
@@ -52,7 +52,7 @@ type KeyChange struct {
 
 // Keys answers ChangeKeys.
 //
-//lockstep:answer 0
+//lockstep:response 0
 type Keys struct {
 	// Changed is set if the command or an earlier copy has made its changes.
 	Changed bool

@@ -20,11 +20,11 @@ func BenchmarkKeys(b *testing.B) {
 		}
 		batch := Batch{Time: e.time + LogTime(2500*time.Microsecond), Commands: commands}
 		for i, result := range e.Apply(Entry{Index: e.index + 1, Term: e.term, Batch: batch}).Results {
-			k, answer := &commands[i].(*ChangeKeys).Keys[0], result.(*Keys)
-			if !answer.Changed {
-				b.Fatal(answer)
+			k, response := &commands[i].(*ChangeKeys).Keys[0], result.(*Keys)
+			if !response.Changed {
+				b.Fatal(response)
 			}
-			k.Token, k.Until, k.Action = answer.Keys[0].Token, answer.Keys[0].Until, KeyPut+KeyDelete-k.Action
+			k.Token, k.Until, k.Action = response.Keys[0].Token, response.Keys[0].Until, KeyPut+KeyDelete-k.Action
 		}
 	}
 }

@@ -16,15 +16,15 @@ func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	if r, repeated := e.receiptOf(c.SecretHash); repeated {
 		probe.Reached(probe.EngineRepeatedKeys)
 		defer e.forgetUser(u)
-		if refusal := e.checkRoutes(nil, c); refusal != nil && r.reason != keysChanged.reason {
-			return cmp.Or(e.hidesKeys(u, c), refusal) // the states of the keys would be those of a cluster that does not own them
+		if rejection := e.checkRoutes(nil, c); rejection != nil && r.reason != keysChanged.reason {
+			return cmp.Or(e.hidesKeys(u, c), rejection) // the states of the keys would be those of a cluster that does not own them
 		}
 		return cmp.Or(e.hidesKeys(u, c), e.keys(c, r.reason == keysChanged.reason))
 	}
-	if answer := e.validateKeys(u, c); answer != nil {
+	if response := e.validateKeys(u, c); response != nil {
 		probe.Reached(probe.EngineFoundOtherKeys)
 		// Without a receipt, a late copy could make a key that nobody knows of.
-		return cmp.Or(e.addReceipt(c.SecretHash, c.Principal, keysUnchanged), answer)
+		return cmp.Or(e.addReceipt(c.SecretHash, c.Principal, keysUnchanged), response)
 	}
 	if slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action == KeyPut || k.Action == KeyDelete }) {
 		e.keepReceipt(e.time, c.SecretHash, u, keysChanged) // checkKeyCapacity has seen room for it, or a deleted key leaves some

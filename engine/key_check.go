@@ -6,19 +6,19 @@ import (
 	"lockstep/engine/mode"
 )
 
-// DryRun returns the answer to a valid command that would change no key now, or says that the command needs the log.
+// DryRun returns the response to a valid command that would change no key now, or says that the command needs the log.
 // DryRun leaves the state as it is, but uses the engine's caches: nobody else may use the engine meanwhile.
-func (e *Engine) DryRun(c *ChangeKeys) (answer Result, needsLog bool) {
+func (e *Engine) DryRun(c *ChangeKeys) (response Result, needsLog bool) {
 	if c.IsRetry && c.Changes() {
 		return nil, true
 	}
 	u := e.userOf(c.Principal)
 	defer e.forgetUser(u)
-	answer = e.validateKeys(u, c)
-	return answer, answer == nil
+	response = e.validateKeys(u, c)
+	return response, response == nil
 }
 
-// Admits reports whether a valid command only takes one free key, and its principal has the right and the quota for that key.
+// Admits reports whether a valid command only takes one free key, and its principal has the permission and the quota for that key.
 // Like DryRun, it uses the engine's caches.
 func (e *Engine) Admits(c *ChangeKeys) bool {
 	u, k := e.userOf(c.Principal), &c.Keys[0]
@@ -27,28 +27,28 @@ func (e *Engine) Admits(c *ChangeKeys) bool {
 		e.hidesKeys(u, c) == nil && e.checkKeyAction(u, nil, k) == nil && e.checkKeyCapacity(u, c) == nil
 }
 
-// validateKeys returns the answer to a command that changes nothing. If it returns nil, all changes are possible together.
+// validateKeys returns the response to a command that changes nothing. If it returns nil, all changes are possible together.
 func (e *Engine) validateKeys(u *user, c *ChangeKeys) Result {
-	if refusal := e.hidesKeys(u, c); refusal != nil {
-		return refusal
+	if rejection := e.hidesKeys(u, c); rejection != nil {
+		return rejection
 	}
-	if refusal := e.checkRoutes(nil, c); refusal != nil {
-		return refusal
+	if rejection := e.checkRoutes(nil, c); rejection != nil {
+		return rejection
 	}
-	var refusal Result
+	var rejection Result
 	for i := range c.Keys {
 		k := &c.Keys[i]
 		state, s := e.keyAt(k.Path)
 		if state.Token != k.Token || state.Until != k.Until || state.Blocked != k.Blocked {
 			return e.keys(c, false /* changed */)
 		}
-		if refusal == nil && k.Action != 0 {
-			refusal = e.checkKeyAction(u, s, k)
+		if rejection == nil && k.Action != 0 {
+			rejection = e.checkKeyAction(u, s, k)
 		}
 	}
 	switch {
-	case refusal != nil: // only now, because a caller with a wrong guess may want something else when it knows better
-		return refusal
+	case rejection != nil: // only now, because a caller with a wrong guess may want something else when it knows better
+		return rejection
 	case !c.Changes():
 		return e.keys(c, false /* changed */)
 	case c.Puts():
@@ -57,11 +57,11 @@ func (e *Engine) validateKeys(u *user, c *ChangeKeys) Result {
 	return nil
 }
 
-// hidesKeys refuses a principal that may not read all keys of a command, and otherwise returns nil.
+// hidesKeys rejects a principal that may not read all keys of a command, and otherwise returns nil.
 func (e *Engine) hidesKeys(u *user, c *ChangeKeys) Result {
-	e.refreshRights(u)
+	e.refreshPermissions(u)
 	for i := range c.Keys {
-		if k := &c.Keys[i]; !u.rights.May(authz.Read, k.Path) {
+		if k := &c.Keys[i]; !u.permissions.May(authz.Read, k.Path) {
 			if k.Action == KeyPut {
 				return e.lacksAt(authz.Acquire, k.Path)
 			}
@@ -71,24 +71,24 @@ func (e *Engine) hidesKeys(u *user, c *ChangeKeys) Result {
 	return nil
 }
 
-// checkKeyAction refuses the action for a key that is as expected, or returns nil. s is nil if the key does not exist.
+// checkKeyAction rejects the action for a key that is as expected, or returns nil. s is nil if the key does not exist.
 func (e *Engine) checkKeyAction(u *user, s *session, k *KeyChange) Result {
 	switch {
-	case k.Action != KeyDelete && !u.rights.May(authz.Acquire, k.Path):
+	case k.Action != KeyDelete && !u.permissions.May(authz.Acquire, k.Path):
 		return e.lacksAt(authz.Acquire, k.Path)
 	case s == nil:
 		return nil
-	case s.user != u && !u.rights.May(authz.Force, k.Path): // every reader knows the value, so that proves nothing
+	case s.user != u && !u.permissions.May(authz.Force, k.Path): // every reader knows the value, so that proves nothing
 		return e.lacksAt(authz.Force, k.Path)
 	case k.Action == KeyDelete, k.Action == KeyHold && k.Hold != 0 && (k.Until == 0 || logtime.Add(e.time, k.Hold) <= k.Until):
 		return nil // the key does not last longer
-	case k.Action == KeyPut && e.inTheWay(k.Path, false /* grants */): // a waiter is next
-		return e.refuse(ReasonHeld)
+	case k.Action == KeyPut && e.blockers(k.Path, false /* grants */): // a waiter is next
+		return e.reject(ReasonHeld)
 	}
 	return e.unreliable(s)
 }
 
-// checkKeyCapacity refuses new keys that would exceed a limit or a quota, like one request for all of them.
+// checkKeyCapacity rejects new keys that would exceed a limit or a quota, like one request for all of them.
 func (e *Engine) checkKeyCapacity(u *user, c *ChangeKeys) Result {
 	w, memory := &e.newcomer, memoryOfReceipt
 	*w = waiter{requested: w.requested[:0], places: w.places}
@@ -100,8 +100,8 @@ func (e *Engine) checkKeyCapacity(u *user, c *ChangeKeys) Result {
 			}
 		}
 	}
-	if refusal := e.exceeded(u.rights, limitMemory, e.limits.Memory(), e.memory+memory, u.Memory+memory); refusal != nil {
-		return refusal
+	if rejection := e.exceeded(u.permissions, limitMemory, e.limits.Memory(), e.memory+memory, u.Memory+memory); rejection != nil {
+		return rejection
 	}
 	if len(w.requested) == 0 {
 		return nil
@@ -112,13 +112,13 @@ func (e *Engine) checkKeyCapacity(u *user, c *ChangeKeys) Result {
 
 // keys returns the current states of a command's keys.
 func (e *Engine) keys(c *ChangeKeys, changed bool) Result {
-	answer := &Keys{Changed: changed, Keys: make([]KeyState, len(c.Keys)), Time: e.time, Position: e.position()}
+	response := &Keys{Changed: changed, Keys: make([]KeyState, len(c.Keys)), Time: e.time, Position: e.position()}
 	for i := range c.Keys {
 		state, s := e.keyAt(c.Keys[i].Path)
 		state.Created = s != nil && s.lease.request == c.fingerprint()
-		answer.Keys[i] = state
+		response.Keys[i] = state
 	}
-	return answer
+	return response
 }
 
 // keyAt returns the state of a key, and its record if it exists.
@@ -130,7 +130,7 @@ func (e *Engine) keyAt(path string) (KeyState, *session) {
 			}
 		}
 	}
-	return KeyState{Blocked: e.inTheWay(path, true /* grants */)}, nil
+	return KeyState{Blocked: e.blockers(path, true /* grants */)}, nil
 }
 
 func (e *Engine) recordOfKey(path string) *session {
@@ -138,9 +138,9 @@ func (e *Engine) recordOfKey(path string) *session {
 	return s
 }
 
-// inTheWay reports whether a waiter conflicts with a key, whatever its place in the queue is. So no step of a command can hand
+// blockers reports whether a waiter conflicts with a key, whatever its place in the queue is. So no step of a command can hand
 // a lock to a waiter that a later step needs. With grants, these and lock delays count, too.
-func (e *Engine) inTheWay(path string, grants bool) bool {
+func (e *Engine) blockers(path string, grants bool) bool {
 	var room [plainPlaces]place
 	for _, p := range e.places(room[:0], []LockRequest{{Path: path, Mode: Exclusive}}) {
 		l, found := e.findLock(p.path)

@@ -54,7 +54,7 @@ func TestProp_ForeseeChangesNothingAndAgreesWithApply(t *testing.T) {
 				c.SecretHash = hashOf(max(0, len(w.leases)-1))
 			}
 			_, repeated := leader.receiptOf(c.SecretHash)
-			answer, needsLog := leader.DryRun(c)
+			response, needsLog := leader.DryRun(c)
 			require.NoError(t, leader.CheckInvariants())
 			require.Len(t, leader.Usages(), len(w.known.Usages()))
 			require.Equal(t, w.known.Digest(), leader.Digest())
@@ -69,7 +69,7 @@ func TestProp_ForeseeChangesNothingAndAgreesWithApply(t *testing.T) {
 			case needsLog:
 				require.True(t, keys != nil && keys.Changed, "%v", out.Results[0])
 			case kept:
-				require.Equal(t, unplaced(t, Outcome{Results: []Result{answer}}), unplaced(t, out))
+				require.Equal(t, unplaced(t, Outcome{Results: []Result{response}}), unplaced(t, out))
 			default:
 				require.Empty(t, out.Events)
 			}

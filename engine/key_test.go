@@ -55,8 +55,8 @@ func withKeys() *Engine {
 
 func TestSnapshotWithKeysIsPinned(t *testing.T) { pinned(t, "testdata/snapshot_keys", withKeys()) }
 
-func TestDamagedKeysAreRefusedOrSound(t *testing.T) {
-	refusedOrSound(t, withKeys(), func(e *Engine) []Command {
+func TestDamagedKeysAreRejectedOrSound(t *testing.T) {
+	rejectedOrSound(t, withKeys(), func(e *Engine) []Command {
 		return append(keyCommands(1), keysOf(3, changeOf(e, "/k", KeyHold, time.Minute), changeOf(e, "/l", KeyDelete, 0)))
 	})
 }
@@ -100,7 +100,7 @@ func (tr *trial) changed(r Result) {
 
 // Each limit has room for one key less than the command wants. The command also deletes a key, which must stay.
 func TestKeysBeyondALimitChangeNothing(t *testing.T) {
-	rules := []authz.Rule{{Principal: "ops", Path: "/", Verbs: authz.Admin}, {Principal: "p", Path: "/", Verbs: authz.Acquire}}
+	rules := []authz.Rule{{Principal: "ops", Path: "/", Permissions: authz.Admin}, {Principal: "p", Path: "/", Permissions: authz.Acquire}}
 	for limit, c := range map[string]struct {
 		limits func(*Limits)
 		list   authz.List
@@ -124,22 +124,22 @@ func TestKeysBeyondALimitChangeNothing(t *testing.T) {
 			for i := range keys {
 				keys[i].Data = strings.Repeat("v", c.bytes)
 			}
-			refusal := tr.do(keysOf(1, keys...))
-			require.IsType(t, &Refused{}, refusal)
-			assert.Equal(t, limit, refusal.(*Refused).describe())
+			rejection := tr.do(keysOf(1, keys...))
+			require.IsType(t, &Rejected{}, rejection)
+			assert.Equal(t, limit, rejection.(*Rejected).describe())
 			tr.changed(tr.do(keysOf(2, keys[:len(keys)-1]...))) // so all keys are as before
 		})
 	}
 }
 
-func TestFullMemoryRefusesOnlyNewKeys(t *testing.T) {
+func TestFullMemoryRejectsOnlyNewKeys(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.Locks = 4 })
 	tr.changed(tr.do(keysOf(0, putsBelow("/k", 1)...)))
 	for n := range int(tr.limits.Memory() / memoryOfReceipt) {
 		tr.do(keysOf(100+n, KeyChange{Path: "/k/00"}))
 	}
-	tr.refused(limitMemory, tr.do(keysOf(1, putsBelow("/l", 1)...)))
-	tr.refused(limitMemory, tr.do(keysOf(2, putsBelow("/k", 1)...))) // "unchanged" would promise that no copy has an effect
+	tr.rejected(limitMemory, tr.do(keysOf(1, putsBelow("/l", 1)...)))
+	tr.rejected(limitMemory, tr.do(keysOf(2, putsBelow("/k", 1)...))) // "unchanged" would promise that no copy has an effect
 
 	hold := keysOf(3, changeOf(tr.Engine, "/k/00", KeyHold, time.Hour))
 	hold.Principal = "without anything"
@@ -163,7 +163,7 @@ func TestKeysOfTheOldEpochStayForTheirLongestHold(t *testing.T) {
 	results := applyAfter(e, time.Hour-1,
 		keysOf(4, changeOf(e, "/k", KeyHold, time.Minute)), keysOf(5, changeOf(e, "/k", KeyPut, 0)),
 		keysOf(6, changeOf(e, "/k", 0, 0), changeOf(e, "/l", KeyDelete, 0)))
-	assert.Equal(t, `[refused (lease ended) broken refused (lease ended) broken changed ["\x00\xff" token=1 until=1h1m0s] [free]]`,
+	assert.Equal(t, `[rejected (lease ended) broken rejected (lease ended) broken changed ["\x00\xff" token=1 until=1h1m0s] [free]]`,
 		fmt.Sprint(results))
 	next := applyAfter(e, 1, keysOf(7, KeyChange{Path: "/k", Action: KeyPut}))[0]
 	assert.Equal(t, FirstToken(2), next.(*Keys).Keys[0].Token)
@@ -177,6 +177,6 @@ func TestNoCommandOfLeasesOrSessionsFindsAKey(t *testing.T) {
 		&ReleaseLease{Principal: "p"}, &ReleaseLease{SecretHash: hash, Principal: "p"}, &ExtendLease{SecretHash: hash, Principal: "p"},
 		&EndSession{Request{Session: 1, Sequence: 1}}, &ExpireSession{Term: 1, Session: 1},
 	) {
-		assert.IsType(t, &Refused{}, r)
+		assert.IsType(t, &Rejected{}, r)
 	}
 }

@@ -6,7 +6,7 @@ import "lockstep/internal/probe"
 // which it was proposed. Then the leadership never begins.
 func (e *Engine) becomeLeader(c *BecomeLeader) Result {
 	if c.Term != e.term {
-		return e.refuse(ReasonStaleTerm)
+		return e.reject(ReasonStaleTerm)
 	}
 	if e.lastToken == 0 {
 		e.lastToken = c.Token
@@ -24,7 +24,7 @@ func (e *Engine) tick(c *Tick) Result {
 	return &Done{Position: e.position()}
 }
 
-// livingOf returns the session of a command that came from the service. It refuses the command if
+// livingOf returns the session of a command that came from the service. It rejects the command if
 // it was decided in another term.
 func (e *Engine) livingOf(term uint64, id SessionID) (*session, Result) {
 	if term != e.term {
@@ -33,10 +33,10 @@ func (e *Engine) livingOf(term uint64, id SessionID) (*session, Result) {
 	return e.living(id)
 }
 
-// late refuses a command that was decided in an earlier term.
+// late rejects a command that was decided in an earlier term.
 func (e *Engine) late() Result {
-	probe.Reached(probe.EngineRefusedALateDecision)
-	return e.refuse(ReasonStaleTerm)
+	probe.Reached(probe.EngineRejectedALateDecision)
+	return e.reject(ReasonStaleTerm)
 }
 
 // living returns a session that has not ended.
@@ -44,19 +44,19 @@ func (e *Engine) living(id SessionID) (*session, Result) {
 	s, found := e.sessions.Get(id)
 	switch {
 	case !found, s.lease != nil:
-		return nil, e.refuse(ReasonSessionUnknown)
+		return nil, e.reject(ReasonSessionUnknown)
 	case s.state == SessionExpired:
-		return nil, e.refuse(ReasonSessionExpired)
+		return nil, e.reject(ReasonSessionExpired)
 	default:
 		return s, nil
 	}
 }
 
-// silent records that a session was silent.
-func (e *Engine) silent(c *Silent) Result {
-	s, refusal := e.livingOf(c.Term, c.Session)
-	if refusal != nil {
-		return refusal
+// unresponsive records that a session was silent.
+func (e *Engine) unresponsive(c *Unresponsive) Result {
+	s, rejection := e.livingOf(c.Term, c.Session)
+	if rejection != nil {
+		return rejection
 	}
 	s = e.touchSession(s)
 	// A session that was silent for its whole TTL is about to expire, so more silence adds nothing.
@@ -70,9 +70,9 @@ func (e *Engine) silent(c *Silent) Result {
 
 // alive clears the recorded silence of a session.
 func (e *Engine) alive(c *Alive) Result {
-	s, refusal := e.livingOf(c.Term, c.Session)
-	if refusal != nil {
-		return refusal
+	s, rejection := e.livingOf(c.Term, c.Session)
+	if rejection != nil {
+		return rejection
 	}
 	if s.state == SessionJeopardy {
 		probe.Reached(probe.EngineRecoveredFromJeopardy)
@@ -85,9 +85,9 @@ func (e *Engine) alive(c *Alive) Result {
 
 // expireSession ends a session that was silent for its TTL.
 func (e *Engine) expireSession(c *ExpireSession) Result {
-	s, refusal := e.livingOf(c.Term, c.Session)
-	if refusal != nil {
-		return refusal
+	s, rejection := e.livingOf(c.Term, c.Session)
+	if rejection != nil {
+		return rejection
 	}
 	e.endSession(e.touchSession(s), false /* ended by its client */)
 	return &Done{Position: e.position()}

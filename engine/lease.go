@@ -10,7 +10,7 @@ import (
 )
 
 // A lease is one request for locks, with its grants, that belongs to whoever knows its secret. It is stored as a session
-// with one owner, so queues, listings, rights and quotas need not know the difference. But no command of sessions finds the record,
+// with one owner, so queues, listings, permissions and quotas need not know the difference. But no command of sessions finds the record,
 // and nobody sends heartbeats for it. It goes with its last grant, and leaves a receipt.
 
 // leaseOwner is the only owner of each lease.
@@ -21,7 +21,7 @@ type lease struct {
 	// request is the fingerprint of the AcquireLease or ChangeKeys, and path its Path.
 	request uint64
 	path    string
-	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has reported the grants.
+	// claimBy is when the lease ends unless its request is repeated. It is 0 once a response has reported the grants.
 	claimBy LogTime
 	// data is the value of a key.
 	data string
@@ -29,7 +29,7 @@ type lease struct {
 
 // Leased answers AcquireLease and ExtendLease.
 //
-//lockstep:answer 0
+//lockstep:response 0
 type Leased struct {
 	// Session is the number of the lease.
 	Session SessionID
@@ -81,23 +81,23 @@ func (e *Engine) secretsOf(s *session) map[[32]byte]SessionID {
 
 // leased describes a lease that has lost nothing.
 func (e *Engine) leased(s *session) Result {
-	answer := &Leased{Session: s.id, Time: e.time, Position: e.position()}
+	response := &Leased{Session: s.id, Time: e.time, Position: e.position()}
 	if s.waiters > 0 {
 		_, w, _ := s.own.waits.Min()
 		l, _ := e.findLock(w.path())
-		answer.Waiter, answer.Ahead = w.id, uint32(l.line.waiters.Ahead(w.key))
+		response.Waiter, response.Ahead = w.id, uint32(l.line.waiters.Ahead(w.key))
 	}
 	for l, g := range e.grantsOf(s) {
 		if l.path == s.lease.path {
-			answer.Grant = l.holder(g)
+			response.Grant = l.holder(g)
 		} else {
-			answer.And = append(answer.And, l.holder(g))
+			response.And = append(response.And, l.holder(g))
 		}
 	}
-	if answer.Grant.Until != 0 {
-		answer.HoldRemaining = answer.Grant.Until.Sub(e.time)
+	if response.Grant.Until != 0 {
+		response.HoldRemaining = response.Grant.Until.Sub(e.time)
 	}
-	return answer
+	return response
 }
 
 // grantsOf yields the grants of a lease or a session by token. The loop must not end any.
@@ -120,17 +120,17 @@ func (e *Engine) overdue(s *session) bool {
 	return false
 }
 
-// unreliable refuses a request that would let a caller rely on a lease that is over or is being revoked, and otherwise returns nil.
+// unreliable rejects a request that would let a caller rely on a lease that is over or is being revoked, and otherwise returns nil.
 func (e *Engine) unreliable(s *session) Result {
 	switch {
 	case s.lost != 0:
-		return e.refusalIn(receiptOfEnd(s.lost))
+		return e.rejectionIn(receiptOfEnd(s.lost))
 	case e.overdue(s):
-		return e.refusalIn(receiptOfEnd(EndHoldEnded))
+		return e.rejectionIn(receiptOfEnd(EndHoldExpired))
 	}
 	for _, g := range e.grantsOf(s) {
 		if g.terms().revocation != 0 {
-			return e.refuse(ReasonRevoked)
+			return e.reject(ReasonRevoked)
 		}
 	}
 	return nil
@@ -169,7 +169,7 @@ func (e *Engine) setClaim(s *session, by LogTime) {
 	}
 }
 
-// abandon ends a lease whose caller has stopped asking. That is safe even if the lease has its grants, because no answer had them.
+// abandon ends a lease whose caller has stopped asking. That is safe even if the lease has its grants, because no response had them.
 func (e *Engine) abandon(id SessionID) {
 	probe.Reached(probe.EngineAbandonedALease)
 	s, _ := e.sessions.Get(id)
@@ -236,7 +236,7 @@ func (e *Engine) endLease(s *session, r receipt) {
 // stepsPerLock is what a command costs for each plain lock of its lease but the first.
 const stepsPerLock = 8
 
-// chargeForLease charges a principal for a command on a lease of several locks, which its Weight cannot know. It returns a refusal if the
+// chargeForLease charges a principal for a command on a lease of several locks, which its Weight cannot know. It returns a rejection if the
 // principal has spent its budget of this entry, and otherwise nil.
 func (e *Engine) chargeForLease(principal string, s *session) Result {
 	if s.grants+s.wanted == 1 {

@@ -36,7 +36,7 @@ type AcquireLease struct {
 	Delay    time.Duration
 	// Data, if not empty, is the value of the lock at Path from the claim until the end of the grant.
 	Data string
-	// Checked makes the engine refuse the lease unless the value at Path has Version, on arrival and at the claim.
+	// Checked makes the engine reject the lease unless the value at Path has Version, on arrival and at the claim.
 	Checked bool
 	Version Version
 	// Source may be nil.
@@ -57,7 +57,7 @@ func (c *AcquireLease) acquire() Acquire {
 
 func (c *Acquire) sort() {
 	if len(c.And) >= MaxLocksAtOnce {
-		return // check refuses it
+		return // check rejects it
 	}
 	all := c.appendRequested(nil)
 	slices.SortStableFunc(all, func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
@@ -99,18 +99,18 @@ func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
 func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if r, used := e.receiptOf(c.SecretHash); used {
 		probe.Reached(probe.EngineAnsweredFromAReceipt)
-		return e.refuseAgain(r)
+		return e.rejectAgain(r)
 	}
 	if s, found := e.findLease(c.SecretHash); found {
 		return e.acquireAgain(s, c)
 	}
 	e.leasing = c.acquire()
-	if refusal := e.checkLeaseRoutes(c.Principal, &e.leasing); refusal != nil {
-		return refusal
+	if rejection := e.checkLeaseRoutes(c.Principal, &e.leasing); rejection != nil {
+		return rejection
 	}
-	u, refusal := e.userWithCapacity(c.Principal, memoryOfLease)
-	if refusal != nil {
-		return refusal
+	u, rejection := e.userWithCapacity(c.Principal, memoryOfLease)
+	if rejection != nil {
+		return rejection
 	}
 	s, request := e.beginLease(u, c.client(), c.SecretHash, c.Hold, lease{request: e.fingerprintOf(c), path: c.Path}), &e.leasing
 	result := e.forbidden(s, request)
@@ -120,10 +120,10 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if result == nil {
 		result = e.performWithOwnBudget(s, request)
 	}
-	if refused, is := result.(*Refused); is {
-		e.endLease(s, receiptOfRefusal(refused))
-		refused.Detail = detailForLease(refused.Reason, refused.Cause)
-		return refused
+	if rejected, is := result.(*Rejected); is {
+		e.endLease(s, receiptOfRejection(rejected))
+		rejected.Detail = detailForLease(rejected.Reason, rejected.Cause)
+		return rejected
 	}
 	return e.claim(s, c)
 }
@@ -148,39 +148,39 @@ func (e *Engine) beginLease(u *user, client Client, secretHash [32]byte, hold ti
 
 func (e *Engine) acquireAgain(s *session, c *AcquireLease) Result {
 	if s.lease.request != e.fingerprintOf(c) {
-		return e.refuse(ReasonSecretReused)
+		return e.reject(ReasonSecretReused)
 	}
-	refusal := e.unreliable(s)
+	rejection := e.unreliable(s)
 	if s.lease.claimBy == 0 {
-		if refusal != nil {
-			return refusal
+		if rejection != nil {
+			return rejection
 		}
 		return e.leased(s)
 	}
 	s = e.touchSession(s)
-	if refusal == nil && s.grants > 0 {
+	if rejection == nil && s.grants > 0 {
 		probe.Reached(probe.EngineClaimedALease)
-		refusal = e.checkLeaseValue(s, c)
+		rejection = e.checkLeaseValue(s, c)
 	}
-	if refused, is := refusal.(*Refused); is { // its caller never learns of the grants
+	if rejected, is := rejection.(*Rejected); is { // its caller never learns of the grants
 		e.empty(s, EndCancelled, EndAbandoned)
-		e.endLease(s, receiptOfRefusal(refused))
-		refused.Position = e.position()
-		return refused
+		e.endLease(s, receiptOfRejection(rejected))
+		rejected.Position = e.position()
+		return rejected
 	}
 	return e.claim(s, c)
 }
 
-// checkLeaseValue refuses a lease whose condition is false, or whose value cannot be written. Otherwise it returns nil.
+// checkLeaseValue rejects a lease whose condition is false, or whose value cannot be written. Otherwise it returns nil.
 func (e *Engine) checkLeaseValue(s *session, c *AcquireLease) Result {
 	if c.Data == "" && !c.Checked {
 		return nil
 	}
 	switch l, _ := e.findLock(c.Path); {
-	case c.Data != "" && !e.rightsOf(s).May(authz.Value, c.Path):
+	case c.Data != "" && !e.permissionsOf(s).May(authz.Value, c.Path):
 		return e.lacksAt(authz.Value, c.Path)
 	case c.Checked && c.Version != l.version():
-		return e.refuse(ReasonVersion)
+		return e.reject(ReasonVersion)
 	case c.Data != "":
 		return e.checkValueCapacity(s, l, &SetValue{Path: c.Path, Data: c.Data})
 	}
@@ -196,7 +196,7 @@ func (e *Engine) claim(s *session, c *AcquireLease) Result {
 	e.setClaim(s, 0)
 	if c.Data != "" {
 		token, _ := s.holds(leaseOwner, c.Path)
-		e.writeValue(s, &SetValue{Path: c.Path, Token: token, Data: c.Data, GoesWithGrant: true})
+		e.writeValue(s, &SetValue{Path: c.Path, Token: token, Data: c.Data, Ephemeral: true})
 	}
 	return e.leased(s)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // ExtendLease moves the end of a lease to Hold from now, unless it already ends later. As with Extend, whatever a caller has
-// heard about the end stays safe. The principal needs the right to acquire the locks.
+// heard about the end stays safe. The principal needs the permission to acquire the locks.
 //
 //lockstep:command 25
 type ExtendLease struct {
@@ -26,7 +26,7 @@ type ExtendLease struct {
 }
 
 // ReleaseLease ends a lease or its wait. If the lease has not begun, it never will. A principal that does not own the lease needs
-// the right to acquire the locks. The answer is Done, also to a retry.
+// the permission to acquire the locks. The response is Done, also to a retry.
 //
 //lockstep:command 26
 type ReleaseLease struct {
@@ -59,14 +59,14 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		r, _ := e.receiptOf(c.SecretHash)
 		return e.noLease(r)
 	}
-	if refusal := e.chargeForLease(c.Principal, s); refusal != nil {
-		return refusal
+	if rejection := e.chargeForLease(c.Principal, s); rejection != nil {
+		return rejection
 	}
-	if refusal := cmp.Or(e.forbidsLease(c.Principal, s), e.unreliable(s)); refusal != nil {
-		return refusal
+	if rejection := cmp.Or(e.forbidsLease(c.Principal, s), e.unreliable(s)); rejection != nil {
+		return rejection
 	}
 	if s.lease.claimBy != 0 || !s.fulfills(c.Path, c.Token) {
-		return e.refusalIn(receipt{reason: ReasonNotHolder})
+		return e.rejectionIn(receipt{reason: ReasonNotHolder})
 	}
 	if c.Nonce != 0 {
 		hash := sha256.Sum256(binary.BigEndian.AppendUint64(c.SecretHash[:], c.Nonce))
@@ -90,19 +90,19 @@ func (e *Engine) releaseLease(c *ReleaseLease) Result {
 	if !found {
 		return e.releaseNothing(c.SecretHash, c.Principal)
 	}
-	if refusal := e.chargeForLease(c.Principal, s); refusal != nil {
-		return refusal
+	if rejection := e.chargeForLease(c.Principal, s); rejection != nil {
+		return rejection
 	}
 	if c.Principal != s.client.Principal {
-		if refusal := e.forbidsLease(c.Principal, s); refusal != nil {
-			return refusal
+		if rejection := e.forbidsLease(c.Principal, s); rejection != nil {
+			return rejection
 		}
 	}
 	switch {
 	case e.overdue(s): // its lock delay must follow
 		return e.unreliable(s)
 	case !s.fulfills(c.Path, c.Token):
-		return e.refusalIn(receipt{reason: ReasonNotHolder})
+		return e.rejectionIn(receipt{reason: ReasonNotHolder})
 	}
 	s = e.touchSession(s)
 	e.empty(s, EndCancelled, EndReleased)
@@ -117,19 +117,19 @@ func (e *Engine) releaseNothing(hash [32]byte, principal string) Result {
 		return &Done{Position: e.position()}
 	}
 	if !used { // the AcquireLease may still be on its way
-		if refusal := e.addReceipt(hash, principal, receipt{reason: ReasonCancelled}); refusal != nil {
-			return refusal
+		if rejection := e.addReceipt(hash, principal, receipt{reason: ReasonCancelled}); rejection != nil {
+			return rejection
 		}
 	}
 	return e.noLease(r)
 }
 
-// noLease refuses a secret that has this receipt, or the zero one.
+// noLease rejects a secret that has this receipt, or the zero one.
 func (e *Engine) noLease(r receipt) Result {
 	if r.reason == ReasonLeaseEnded {
-		return e.refusalIn(r)
+		return e.rejectionIn(r)
 	}
-	return e.refuse(ReasonLeaseUnknown)
+	return e.reject(ReasonLeaseUnknown)
 }
 
 // fulfills reports whether a lease has a grant with this path and this token. Zero values are no conditions.
@@ -141,11 +141,11 @@ func (s *session) fulfills(path string, token Token) bool {
 	return has && (path == "" || path == held)
 }
 
-// forbidsLease refuses a principal that may not acquire all locks of a lease, and otherwise returns nil. The refusal names no lock.
+// forbidsLease rejects a principal that may not acquire all locks of a lease, and otherwise returns nil. The rejection names no lock.
 func (e *Engine) forbidsLease(principal string, s *session) Result {
-	of, may := e.rightsOf(s), true
+	of, may := e.permissionsOf(s), true
 	if principal != s.client.Principal {
-		of = e.RightsOf(principal)
+		of = e.PermissionsOf(principal)
 	}
 	for _, path := range s.own.grants.All() {
 		may = may && of.May(authz.Acquire, path)
@@ -158,5 +158,5 @@ func (e *Engine) forbidsLease(principal string, s *session) Result {
 	if may {
 		return nil
 	}
-	return e.refuseWith(ReasonForbidden, Cause{Permission: authz.Acquire})
+	return e.rejectWith(ReasonForbidden, Cause{Permission: authz.Acquire})
 }

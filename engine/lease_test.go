@@ -71,15 +71,15 @@ func pinned(t *testing.T, file string, want *Engine) {
 	require.Equal(t, want.Digest(), e.Digest())
 }
 
-func TestDamagedLeasesAreRefusedOrSound(t *testing.T) {
+func TestDamagedLeasesAreRejectedOrSound(t *testing.T) {
 	searchesLong(t)
-	refusedOrSound(t, withLeases(), func(*Engine) []Command {
+	rejectedOrSound(t, withLeases(), func(*Engine) []Command {
 		return slices.Concat([]Command{&ReleaseLease{SecretHash: hashOf(0)}}, leaseCommands())
 	})
 }
 
-// refusedOrSound damages each byte of a snapshot, and applies commands to the states that are restored all the same.
-func refusedOrSound(t *testing.T, whole *Engine, commands func(*Engine) []Command) {
+// rejectedOrSound damages each byte of a snapshot, and applies commands to the states that are restored all the same.
+func rejectedOrSound(t *testing.T, whole *Engine, commands func(*Engine) []Command) {
 	t.Helper()
 	good := snapshot(t, whole)
 	for i, b := range good {
@@ -103,10 +103,11 @@ func refusedOrSound(t *testing.T, whole *Engine, commands func(*Engine) []Comman
 // Anybody can make such a receipt, and no node could start from a snapshot in which it is miscounted.
 func TestLongestReceiptIsRestored(t *testing.T) {
 	tr := newTrial(t, nil)
-	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: authz.List{Rules: []authz.Rule{{Principal: "p", Path: "/", Verbs: authz.Admin}}}}))
+	tr.fine(tr.do(&SetACL{Request: tr.request(1),
+		List: authz.List{Rules: []authz.Rule{{Principal: "p", Path: "/", Permissions: authz.Admin}}}}))
 	c := leaseOf(0, "/"+strings.Repeat("x", lockpath.MaxBytes-1))
 	c.Principal = "stranger"
-	require.Equal(t, ReasonForbidden, tr.do(c).(*Refused).Reason)
+	require.Equal(t, ReasonForbidden, tr.do(c).(*Rejected).Reason)
 	require.LessOrEqual(t, tr.UsageOf("stranger").Memory, memoryOfLease, "the room for a lease covers its receipt")
 	_, err := Restore(bytes.NewReader(snapshot(t, tr.Engine)), Config{})
 	require.NoError(t, err)
@@ -117,21 +118,21 @@ func TestLeasesOfTheOldEpochStayForTheirFullHold(t *testing.T) {
 	applyAfter(e, ClaimWithin-1)
 	e = renewed(t, e, 2)
 	results := applyAfter(e, time.Minute-1, leaseOf(3, "/n"), &ExtendLease{SecretHash: hashOf(0)})
-	assert.Equal(t, "[refused (lease ended) broken refused (lease ended) broken]", fmt.Sprint(results))
+	assert.Equal(t, "[rejected (lease ended) broken rejected (lease ended) broken]", fmt.Sprint(results))
 	assert.EqualValues(t, 3, e.Counts().Grants, "their callers may have claimed and extended them since")
 	assert.IsType(t, &Done{}, applyAfter(e, 0, &ReleaseLease{SecretHash: hashOf(3)})[0])
 	applyAfter(e, 1)
 	assert.Zero(t, e.Counts().Leases)
 }
 
-func TestFullMemoryRefusesOnlyNewLeases(t *testing.T) {
+func TestFullMemoryRejectsOnlyNewLeases(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.Locks = 2 })
 	tr.fine(tr.do(leaseOf(0, "/a")))
 	for n := range int(tr.limits.Memory() / memoryOfReceipt) {
 		tr.do(&ReleaseLease{SecretHash: hashOf(100 + n), Principal: "q"})
 	}
-	tr.refused(limitMemory, tr.do(&ReleaseLease{SecretHash: hashOf(1), Principal: "r"}))
-	tr.refused(limitMemory, tr.do(leaseOf(1, "/b")))
+	tr.rejected(limitMemory, tr.do(&ReleaseLease{SecretHash: hashOf(1), Principal: "r"}))
+	tr.rejected(limitMemory, tr.do(leaseOf(1, "/b")))
 	extended := tr.at(time.Second, &ExtendLease{SecretHash: hashOf(0), Principal: "p", Nonce: 1})
 	tr.fine(extended)
 	assert.Equal(t, time.Minute, extended.(*Leased).HoldRemaining)
@@ -153,7 +154,7 @@ func TestLimitOfLocksThatLeasesChangeAtOnce(t *testing.T) {
 		results := applyAfter(tr.Engine, 0, append(slices.Repeat([]Command{&ExtendLease{SecretHash: hashOf(0), Principal: "p"}}, most),
 			release, &ExtendLease{SecretHash: hashOf(1), Principal: "p"}, &ExtendLease{SecretHash: hashOf(0), Principal: "q"})...)
 		tr.fine(results[most-1])
-		tr.refused(limitAtOnce, results[most])
+		tr.rejected(limitAtOnce, results[most])
 		tr.fine(results[most+1]) // a lease of one lock always gets through
 		tr.fine(results[most+2]) // so do other principals
 		tr.fine(tr.do(release))

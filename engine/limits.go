@@ -44,7 +44,7 @@ const (
 	ReplyWindow = 64
 	// MaxSequence bounds sequences, so that the window never overflows.
 	MaxSequence = 1 << 62
-	// RetryHint is the RetryAfter of refusals caused by a limit.
+	// RetryHint is the RetryAfter of rejections caused by a limit.
 	RetryHint = time.Second
 	// MaxCount bounds the acquisitions of one grant.
 	MaxCount = 1 << 16
@@ -84,7 +84,7 @@ const (
 	SearchStepsPerEntry = 16_384
 	// ClaimWithin is how long a lease that had to wait lasts after the last retry of its request, until it is claimed.
 	ClaimWithin = 10 * time.Second
-	// ReceiptsKept is how long the engine remembers a secret after its lease has ended or was refused.
+	// ReceiptsKept is how long the engine remembers a secret after its lease has ended or was rejected.
 	ReceiptsKept = 30 * time.Second
 )
 

@@ -52,40 +52,40 @@ func (tr *trial) request(id SessionID) Request {
 	return Request{Session: id, Sequence: q, AckedThrough: q - 1}
 }
 
-func (tr *trial) refused(limit string, r Result) {
+func (tr *trial) rejected(limit string, r Result) {
 	tr.Helper()
-	refused, ok := r.(*Refused)
+	rejected, ok := r.(*Rejected)
 	require.True(tr, ok, "%v", r)
-	assert.Equal(tr, ReasonResourceExhausted, refused.Reason)
-	assert.Equal(tr, limit, refused.Limit)
-	assert.Equal(tr, RetryHint, refused.RetryAfter)
-	assert.Contains(tr, refused.Detail, limit)
+	assert.Equal(tr, ReasonResourceExhausted, rejected.Reason)
+	assert.Equal(tr, limit, rejected.Limit)
+	assert.Equal(tr, RetryHint, rejected.RetryAfter)
+	assert.Contains(tr, rejected.Detail, limit)
 }
 
 func (tr *trial) invalid(what string, r Result) {
 	tr.Helper()
-	refused, ok := r.(*Refused)
+	rejected, ok := r.(*Rejected)
 	require.True(tr, ok, "%v", r)
-	assert.Equal(tr, ReasonInvalid, refused.Reason)
-	assert.Contains(tr, refused.Detail, what)
+	assert.Equal(tr, ReasonInvalid, rejected.Reason)
+	assert.Contains(tr, rejected.Detail, what)
 }
 
 func (tr *trial) fine(r Result) {
 	tr.Helper()
-	_, refused := r.(*Refused)
-	require.False(tr, refused, "%v", r)
+	_, rejected := r.(*Rejected)
+	require.False(tr, rejected, "%v", r)
 }
 
 func TestLimitSessions(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.Sessions = 2 })
-	tr.refused("sessions", tr.do(openOf(3)))
+	tr.rejected("sessions", tr.do(openOf(3)))
 	tr.fine(tr.do(openOf(2))) // a retry needs no free capacity
 }
 
 func TestLimitLocks(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.Locks = 1 })
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Shared}))
-	tr.refused("locks", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/b", Mode: Shared}))
+	tr.rejected("locks", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/b", Mode: Shared}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Shared}))
 }
 
@@ -93,10 +93,10 @@ func TestLimitRequestsPerLock(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.RequestsPerLock = 2 })
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Shared, Hold: time.Second, Delay: time.Hour}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 2, Path: "/a", Mode: Shared}))
-	tr.refused("requests per lock", tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Shared}))
-	tr.refused("requests per lock", tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	tr.rejected("requests per lock", tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Shared}))
+	tr.rejected("requests per lock", tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 	// A lock delay counts in place of the grant that it follows.
-	tr.refused("requests per lock", tr.at(time.Second, &Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Shared}))
+	tr.rejected("requests per lock", tr.at(time.Second, &Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Shared}))
 }
 
 func TestLimitOfValuesWhereHierarchyChanges(t *testing.T) {
@@ -106,7 +106,7 @@ func TestLimitOfValuesWhereHierarchyChanges(t *testing.T) {
 		return c.enter(&SetRules{Request: c.header(worstOther), Path: c.hot, Hierarchy: Off}).Results[0]
 	}
 	c.do(&SetValue{Request: c.header(worstOther), Path: c.hot + "/more", Data: "value"})
-	require.Equal(t, limitValued, set().(*Refused).Limit)
+	require.Equal(t, limitValued, set().(*Rejected).Limit)
 	c.do(&SetValue{Request: c.header(worstOther), Path: c.hot + "/more"})
 	require.IsType(t, &Done{}, set())
 }
@@ -137,7 +137,7 @@ func TestLimitHoldingsPerSession(t *testing.T) {
 	tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/b", Mode: Exclusive}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 2, Path: "/b", Mode: Exclusive, Wait: WaitForever}))
-	tr.refused("holdings per session", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/c", Mode: Exclusive}))
+	tr.rejected("holdings per session", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/c", Mode: Exclusive}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive})) // re-enters the same lock
 }
 
@@ -145,9 +145,9 @@ func TestLimitWaitsPerSession(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.WaitsPerSession = 1 })
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: Waiting(time.Second)}))
-	tr.refused("waits per session", tr.do(&Acquire{Request: tr.request(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	tr.rejected("waits per session", tr.do(&Acquire{Request: tr.request(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 	tr.fine(tr.at(time.Second, &Tick{Term: 1}))
-	tr.refused("waits per session", tr.do(&Acquire{Request: tr.request(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	tr.rejected("waits per session", tr.do(&Acquire{Request: tr.request(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 	seen := tr.request(2)
 	seen.SeenThrough = Position{Index: tr.Index()}
 	tr.fine(tr.do(&Acquire{Request: seen, Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
@@ -184,7 +184,7 @@ func TestLimitCount(t *testing.T) {
 			&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive},
 		}}})
 	}
-	tr.refused("acquisitions per grant", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
+	tr.rejected("acquisitions per grant", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	g, _ := tr.FindGrant("/a", 1, 1)
 	assert.EqualValues(t, MaxCount, g.Count)
 }
@@ -195,10 +195,10 @@ func TestLimitValues(t *testing.T) {
 		return tr.do(&SetValue{Request: tr.request(1), Path: path, Data: data})
 	}
 	tr.fine(set("/a", "12345678"))
-	tr.refused("bytes of values", set("/b", "123"))
+	tr.rejected("bytes of values", set("/b", "123"))
 	tr.fine(set("/b", "1"))
-	tr.refused("bytes of values", set("/b", "123"))
-	tr.refused("locks", set("/c", "1"))
+	tr.rejected("bytes of values", set("/b", "123"))
+	tr.rejected("locks", set("/c", "1"))
 	tr.fine(set("/a", ""))
 	tr.fine(set("/c", "12345"))
 }
@@ -209,15 +209,15 @@ func TestReplyWindow(t *testing.T) {
 		return tr.do(&Release{Request: Request{Session: 1, Sequence: q, AckedThrough: acked}, Owner: 1, Path: "/a", Token: 1})
 	}
 	for q := range uint64(ReplyWindow) {
-		assert.Equal(t, ReasonNotHolder, release(ReplyWindow-q, 0).(*Refused).Reason)
+		assert.Equal(t, ReasonNotHolder, release(ReplyWindow-q, 0).(*Rejected).Reason)
 	}
 	s, _ := tr.sessions.Get(1)
 	assert.Len(t, s.replies, ReplyWindow)
-	assert.Equal(t, ReasonSequenceWindow, release(ReplyWindow+1, 0).(*Refused).Reason)
-	assert.Equal(t, ReasonNotHolder, release(ReplyWindow+1, 1).(*Refused).Reason)
+	assert.Equal(t, ReasonSequenceWindow, release(ReplyWindow+1, 0).(*Rejected).Reason)
+	assert.Equal(t, ReasonNotHolder, release(ReplyWindow+1, 1).(*Rejected).Reason)
 	assert.Equal(t, ReasonSequenceWindow, tr.do(&Cancel{
 		Request: Request{Session: 1, Sequence: ReplyWindow + 2, AckedThrough: 2}, Target: ReplyWindow + 3,
-	}).(*Refused).Reason)
+	}).(*Rejected).Reason)
 	s, _ = tr.sessions.Get(1)
 	assert.Len(t, s.replies, ReplyWindow)
 }
@@ -270,10 +270,10 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"no node name", &BecomeLeader{Term: 1}, "no node"},
 		{"no term", &BecomeLeader{Node: "n"}, "no term"},
 		{"tick without term", &Tick{}, "no term"},
-		{"silence of nobody", &Silent{Term: 1, Observed: 1}, "no session"},
-		{"silence in no term", &Silent{Session: 1, Observed: 1}, "no term"},
-		{"negative silence", &Silent{Term: 1, Session: 1, Observed: -1}, "the observed silence"},
-		{"too much silence", &Silent{Term: 1, Session: 1, Observed: MaxTTL + 1}, "the observed silence"},
+		{"silence of nobody", &Unresponsive{Term: 1, Observed: 1}, "no session"},
+		{"silence in no term", &Unresponsive{Session: 1, Observed: 1}, "no term"},
+		{"negative silence", &Unresponsive{Term: 1, Session: 1, Observed: -1}, "the observed silence"},
+		{"too much silence", &Unresponsive{Term: 1, Session: 1, Observed: MaxTTL + 1}, "the observed silence"},
 		{"nobody alive", &Alive{Term: 1}, "no session"},
 		{"nobody expires", &ExpireSession{Term: 1}, "no session"},
 		{"ending without session", &EndSession{Request{Sequence: 1}}, "no session"},
@@ -314,8 +314,8 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"conversion without session", &Convert{Owner: 1, Path: "/a", Token: 1, Mode: Shared}, "no session"},
 		{"longest value", set(func(c *SetValue) { c.Data = strings.Repeat("v", MaxValueBytes) }), ""},
 		{"too long a value", set(func(c *SetValue) { c.Data = strings.Repeat("v", MaxValueBytes+1) }), "the value has 4097 bytes"},
-		{"a value that goes with nothing", set(func(c *SetValue) { c.GoesWithGrant = true }), "needs the grant's token"},
-		{"no value that goes", set(func(c *SetValue) { c.GoesWithGrant, c.Token, c.Data = true, 1, "" }), "an empty value cannot be tied"},
+		{"a value that goes with nothing", set(func(c *SetValue) { c.Ephemeral = true }), "needs the grant's token"},
+		{"no value that goes", set(func(c *SetValue) { c.Ephemeral, c.Token, c.Data = true, 1, "" }), "an empty value cannot be tied"},
 		{"a version that is not checked", set(func(c *SetValue) { c.Version = 1 }), "but not checked"},
 		{"value of no path", set(func(c *SetValue) { c.Path = "" }), "it is empty"},
 		{"value without session", set(func(c *SetValue) { c.Session = 0 }), "no session"},
@@ -325,22 +325,22 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"cancel without session", &Cancel{Target: 5}, "no session"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			refusal := Check(c.c, DefaultLimits())
+			rejection := Check(c.c, DefaultLimits())
 			tr := newTrial(t, nil)
 			if c.want == "" {
-				require.Nil(t, refusal)
-				if r, refused := tr.do(c.c).(*Refused); refused {
+				require.Nil(t, rejection)
+				if r, rejected := tr.do(c.c).(*Rejected); rejected {
 					require.NotEqual(t, ReasonInvalid, r.Reason)
 				}
 				return
 			}
-			tr.invalid(c.want, refusal)
+			tr.invalid(c.want, rejection)
 			tr.invalid(c.want, tr.do(c.c)) // a log may hold anything
 		})
 	}
 }
 
-func TestConfigRefusesWhatNoEngineCanKeep(t *testing.T) {
+func TestConfigRejectsWhatNoEngineCanKeep(t *testing.T) {
 	require.NoError(t, DefaultConfig(1).Validate())
 	require.ErrorIs(t, DefaultConfig(0).Validate(), ErrConfig)
 	require.Panics(t, func() { New(Config{}) })

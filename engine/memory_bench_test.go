@@ -83,7 +83,7 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 						Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: d.now * 1000_000_0, Commands: []Command{fill(d, n)}},
 					}).Results[0]
 					d.seen = Position{}
-					if r, refused := last.(*Refused); refused && r.Reason == ReasonResourceExhausted {
+					if r, rejected := last.(*Rejected); rejected && r.Reason == ReasonResourceExhausted {
 						break
 					}
 				}

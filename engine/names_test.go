@@ -44,7 +44,7 @@ func TestEveryValueHasAName(t *testing.T) {
 	}
 	assert.Equal(t, "unknown 0", CommandKind(0).String())
 	assert.Equal(t, "unknown 99", Reason(99).String())
-	assert.Equal(t, "refused", detail(99, Cause{}))
+	assert.Equal(t, "rejected", detail(99, Cause{}))
 }
 
 func TestPositionsAreOrdered(t *testing.T) {

@@ -82,7 +82,7 @@ type GrantDetails struct {
 	Key bool
 	// Final is set for a lease that cannot be extended: it was restored, or one of its grants has ended or is being revoked.
 	Final bool
-	// WaitsFor and Nested are as in InTheWay.
+	// WaitsFor and Nested are as in Blockers.
 	WaitsFor string
 	Nested   bool
 	// MayRevoke is set if the access control list lets the principal revoke the grant.

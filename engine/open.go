@@ -9,9 +9,9 @@ func (e *Engine) openSession(c *OpenSession) Result {
 	if id, found := e.bySecret[c.SecretHash]; found {
 		return e.openAgain(id, c)
 	}
-	of := e.RightsOf(c.Principal)
+	of := e.PermissionsOf(c.Principal)
 	if !of.Some() {
-		return e.refuse(ReasonForbidden)
+		return e.reject(ReasonForbidden)
 	}
 	own := 0 // there is always room for the next principal
 	if u := e.users[c.Principal]; u != nil && u.Sessions > 0 {
@@ -20,8 +20,8 @@ func (e *Engine) openSession(c *OpenSession) Result {
 			return e.quotaReached(quota, "sessions of this principal")
 		}
 	}
-	if refusal := e.exceeded(of, limitSessions, uint64(e.limits.Sessions), e.sessions.Len()-e.leases+1, own); refusal != nil {
-		return refusal
+	if rejection := e.exceeded(of, limitSessions, uint64(e.limits.Sessions), e.sessions.Len()-e.leases+1, own); rejection != nil {
+		return rejection
 	}
 	e.lastSession++
 	s := &session{
@@ -44,7 +44,7 @@ func (e *Engine) openSession(c *OpenSession) Result {
 	e.sessions.Insert(e.generation, s.id, s)
 	e.bySecret[c.SecretHash] = s.id
 	e.digest.session(s)
-	return s.openedAnswer()
+	return s.openedResponse()
 }
 
 // sharedClient returns c, or the newest session's client if that is equal. A program often opens many sessions in a row.
@@ -55,7 +55,7 @@ func (e *Engine) sharedClient(c *Client) *Client {
 	return c
 }
 
-func (s *session) openedAnswer() Result {
+func (s *session) openedResponse() Result {
 	return &Opened{Session: s.id, TTL: s.ttl, Grace: s.grace, Position: s.opened}
 }
 
@@ -64,11 +64,11 @@ func (e *Engine) openAgain(id SessionID, c *OpenSession) Result {
 	s, _ := e.sessions.Get(id)
 	switch {
 	case s.client.Principal != c.Principal:
-		return e.refuse(ReasonNotYours)
+		return e.reject(ReasonWrongCredential)
 	case s.state == SessionExpired:
-		return e.refuse(ReasonSessionExpired)
+		return e.reject(ReasonSessionExpired)
 	default:
 		probe.Reached(probe.EngineOpenedAgain)
-		return s.openedAnswer()
+		return s.openedResponse()
 	}
 }

@@ -22,7 +22,7 @@ func (s *session) outers() []Outer {
 }
 
 // outersOf returns the outer owners that count for a new session. They belong to the same principal: otherwise a client
-// could have the requests of others refused because of deadlocks that do not exist.
+// could have the requests of others rejected because of deadlocks that do not exist.
 func (e *Engine) outersOf(c *OpenSession) (outers []Outer) {
 	for _, o := range c.Outers {
 		s, lives := e.sessions.Get(o.Session)

@@ -35,12 +35,12 @@ func TestPasswordsChangeOnlyWhenTheyAreNamed(t *testing.T) {
 	require.Equal(t, []authz.Password{a, b}, e.acl.Passwords)
 	own, _ := e.View().For("t").ACL()
 	require.Empty(t, own.Passwords)
-	require.Contains(t, change(b).(*Refused).Detail, "already")
+	require.Contains(t, change(b).(*Rejected).Detail, "already")
 
 	earlier, limited := e.acl.Passwords, a
 	limited.Expires, limited.Networks = 7, nil
 	change(authz.Password{ID: a.ID, Expires: 7}, authz.Password{ID: b.ID, Revoke: true})
-	require.Contains(t, change(authz.Password{ID: b.ID}).(*Refused).Detail, "there is no password")
+	require.Contains(t, change(authz.Password{ID: b.ID}).(*Rejected).Detail, "there is no password")
 	require.Equal(t, []authz.Password{limited}, e.acl.Passwords)
 	require.Equal(t, []authz.Password{a, b}, earlier, "others may still read the earlier list")
 }

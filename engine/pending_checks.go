@@ -173,7 +173,7 @@ func (e *Engine) examine(principal string) {
 //
 // It examines only requests whose owner, or an outer one, may hold something. Every cycle contains one of them, because
 // the order of the queues alone forms no cycle. Other requests can be on a cycle only between two
-// of these, and refusing them would free nothing.
+// of these, and rejecting them would free nothing.
 func (e *Engine) examineAll() {
 	since := e.visits
 	for e.recheck.next != 0 {

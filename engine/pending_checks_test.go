@@ -64,7 +64,7 @@ func (d teams) circle(principal string, length int) *Acquire {
 	return &Acquire{Request: d.header(s), Owner: OwnerID(length), Path: namespace + "/00000", Mode: Exclusive, Wait: WaitForever}
 }
 
-// A command searches only briefly. Later entries find a large deadlock, and refuse a request whose graph exceeds a budget.
+// A command searches only briefly. Later entries find a large deadlock, and reject a request whose graph exceeds a budget.
 func TestLongSearchesAreLeftToLaterEntries(t *testing.T) {
 	searchesLong(t)
 	d := newTeams(t)
@@ -116,13 +116,13 @@ func TestNobodySpendsTheSearchBudgetOfOthers(t *testing.T) {
 	commands = append(commands, &Acquire{Request: d.header(victim), Owner: 2, Path: "/die/a", Mode: Exclusive, Wait: WaitForever}, closes)
 	results := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: searchInterval, Commands: commands}}).Results
 	for i, want := range []Reason{ReasonDied, ReasonDeadlock} {
-		require.IsType(t, &Refused{}, results[2*inlineSearches+i])
-		assert.Equal(t, want, results[2*inlineSearches+i].(*Refused).Reason)
+		require.IsType(t, &Rejected{}, results[2*inlineSearches+i])
+		assert.Equal(t, want, results[2*inlineSearches+i].(*Rejected).Reason)
 	}
 }
 
-// The graph of a request can outgrow a budget while it waits. Nothing that another principal does refuses it for that.
-func TestNobodyHasTheWaitsOfOthersRefused(t *testing.T) {
+// The graph of a request can outgrow a budget while it waits. Nothing that another principal does rejects it for that.
+func TestNobodyHasTheWaitsOfOthersRejected(t *testing.T) {
 	searchesLong(t)
 	d := newTeams(t)
 	outer := d.busy("eve", 1)

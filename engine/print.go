@@ -199,7 +199,7 @@ func (o WaitOutcome) String() string {
 	return p.String()
 }
 
-// String formats an answer, as do the String methods below.
+// String formats a response, as do the String methods below.
 func (a *BecameLeader) String() string {
 	return fmt.Sprintf("leadership taken at %v", time.Duration(a.Time))
 }
@@ -278,9 +278,9 @@ func (a *Cancelled) String() string {
 	return p.String()
 }
 
-func (a *Refused) String() string {
+func (a *Rejected) String() string {
 	var p printer
-	p.word("refused (%v)", a.Reason)
+	p.word("rejected (%v)", a.Reason)
 	if a.Reason.hasCustomDetail() {
 		p.text(a.Detail)
 	}

@@ -138,7 +138,7 @@ func (w *world) command(t *rapid.T) Command {
 	case kind < 76:
 		return &RaiseClusterVersion{Term: term, Version: MaxClusterVersion}
 	case kind < 80:
-		return &Silent{Term: term, Session: w.someSession(t), Observed: w.span(t)}
+		return &Unresponsive{Term: term, Session: w.someSession(t), Observed: w.span(t)}
 	case kind < 83:
 		return &Alive{Term: term, Session: w.someSession(t)}
 	case kind < 87:
@@ -309,7 +309,7 @@ func (w *world) setOne(t *rapid.T) Command {
 	if len(w.grants()) > 0 && pick(t, 3, "fenced") > 0 {
 		g := oneOf(t, w.grants(), "grant")
 		c.Path, c.Token = g.Path, g.Token
-		c.GoesWithGrant = c.Data != "" && pick(t, 2, "goes") == 0
+		c.Ephemeral = c.Data != "" && pick(t, 2, "goes") == 0
 	}
 	if pick(t, 3, "checked") == 0 {
 		l, _ := w.known.locks.Get(c.Path)

@@ -9,7 +9,7 @@ import (
 )
 
 // desk sends requests of many owners to an engine as fast as it can, one for each entry. It
-// acknowledges the answers at once.
+// acknowledges the responses at once.
 type desk struct {
 	tb       testing.TB
 	e        *Engine
@@ -37,8 +37,8 @@ func (d *desk) do(c Command) Result {
 	d.batch[0] = c
 	out := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: d.now, Commands: d.batch[:]}})
 	d.seen = Position{Index: d.e.Index(), N: 1 << 20}
-	if refused, bad := out.Results[0].(*Refused); bad {
-		d.tb.Fatalf("%+v was refused: %v", c, refused)
+	if rejected, bad := out.Results[0].(*Rejected); bad {
+		d.tb.Fatalf("%+v was rejected: %v", c, rejected)
 	}
 	return out.Results[0]
 }

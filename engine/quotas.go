@@ -4,13 +4,13 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// overQuota refuses a request for locks that would exceed the quota of its principal, and otherwise
+// overQuota rejects a request for locks that would exceed the quota of its principal, and otherwise
 // returns nil. Waiting requests count as if they were granted, and so does what the principal has left behind.
 func (e *Engine) overQuota(s *session, w *waiter, waits bool) Result {
 	if e.acl == nil {
 		return nil
 	}
-	e.refreshRights(s.user)
+	e.refreshPermissions(s.user)
 	switch u, q := s.user, &s.user.quota; {
 	case q.Locks > 0 && int(u.Grants+u.Wanted+u.Leftovers)+len(w.requested) > int(q.Locks) && e.addsLocks(s, w):
 		return e.quotaReached(q.Locks, "locks held or waited for by this principal")
@@ -40,7 +40,7 @@ func (e *Engine) addsLocks(s *session, w *waiter) bool {
 	return false
 }
 
-// overNamespaceQuota refuses a request that would use more locks of a namespace than its quota allows,
+// overNamespaceQuota rejects a request that would use more locks of a namespace than its quota allows,
 // and otherwise returns nil. more returns the number of records that the request needs.
 func (e *Engine) overNamespaceQuota(namespace string, more func() int) Result {
 	quota, needs := uint32(0), 0
@@ -64,6 +64,6 @@ func (e *Engine) overNamespaceQuota(namespace string, more func() int) Result {
 	return nil
 }
 
-func (e *Engine) quotaReached(quota uint32, limit string) *Refused {
-	return e.refuseWith(ReasonQuota, Cause{Limit: limit, Quota: quota})
+func (e *Engine) quotaReached(quota uint32, limit string) *Rejected {
+	return e.rejectWith(ReasonQuota, Cause{Limit: limit, Quota: quota})
 }

@@ -100,8 +100,8 @@ func (st *state) SessionEnded(id SessionID) []WaitOutcome {
 	return append([]WaitOutcome(nil), s.endedWaits...)
 }
 
-// SessionAnswers yields, by sequence, the answers to a session's executed requests that its client has not acknowledged.
-func (st *state) SessionAnswers(id SessionID) iter.Seq2[uint64, Result] {
+// SessionResponses yields, by sequence, the responses to a session's executed requests that its client has not acknowledged.
+func (st *state) SessionResponses(id SessionID) iter.Seq2[uint64, Result] {
 	return func(yield func(uint64, Result) bool) {
 		s, found := st.sessions.Get(id)
 		if !found {

@@ -5,16 +5,16 @@ import (
 	"lockstep/engine/fingerprint"
 )
 
-// receipt is the refusal that an AcquireLease gets because its secret was used recently. Without it, a late copy of a request would
+// receipt is the rejection that an AcquireLease gets because its secret was used recently. Without it, a late copy of a request would
 // begin a lease that nobody knows of.
 type receipt struct {
 	// principal is charged for it.
 	principal string
-	// The next fields are the refusal's Reason, and the parts of its Cause that a receipt can have. A
+	// The next fields are the rejection's Reason, and the parts of its Cause that a receipt can have. A
 	// whole Cause would not fit memoryOfReceipt.
 	reason      Reason
 	endReason   EndReason
-	permission  authz.Verbs
+	permission  authz.Permissions
 	quota       uint32
 	limit, path string
 	// at is when it was made for the secret with this hash.
@@ -30,22 +30,22 @@ func receiptOfEnd(how EndReason) receipt {
 	return receipt{reason: ReasonLeaseEnded, endReason: how}
 }
 
-func receiptOfRefusal(r *Refused) receipt {
+func receiptOfRejection(r *Rejected) receipt {
 	return receipt{reason: r.Reason, endReason: r.EndReason, permission: r.Permission, quota: r.Quota, limit: r.Limit, path: r.Path}
 }
 
-func (e *Engine) refusalIn(r receipt) Result {
+func (e *Engine) rejectionIn(r receipt) Result {
 	cause := Cause{EndReason: r.endReason, Permission: r.permission, Quota: r.quota, Limit: r.limit, Path: r.path}
-	return &Refused{Reason: r.reason, Detail: detailForLease(r.reason, cause), Cause: cause, Position: e.position()}
+	return &Rejected{Reason: r.reason, Detail: detailForLease(r.reason, cause), Cause: cause, Position: e.position()}
 }
 
-// refuseAgain answers an AcquireLease whose secret has a receipt. The cause may be gone, so the sentence says why it still counts.
-func (e *Engine) refuseAgain(r receipt) Result {
-	refusal := e.refusalIn(r).(*Refused)
+// rejectAgain answers an AcquireLease whose secret has a receipt. The cause may be gone, so the sentence says why it still counts.
+func (e *Engine) rejectAgain(r receipt) Result {
+	rejection := e.rejectionIn(r).(*Rejected)
 	if r.reason != ReasonLeaseEnded && r.reason != ReasonTimedOut {
-		refusal.Detail += " (this secret keeps its first answer: generate a new one for a new attempt)"
+		rejection.Detail += " (this secret keeps its first answer: generate a new one for a new attempt)"
 	}
-	return refusal
+	return rejection
 }
 
 func (e *Engine) receiptOf(hash [32]byte) (receipt, bool) {
@@ -56,24 +56,24 @@ func (e *Engine) receiptOf(hash [32]byte) (receipt, bool) {
 	return *e.receipts.At(number), true
 }
 
-// userWithCapacity returns the user of a principal that may take more memory, or a refusal. The caller must charge the user.
+// userWithCapacity returns the user of a principal that may take more memory, or a rejection. The caller must charge the user.
 func (e *Engine) userWithCapacity(principal string, more int) (*user, Result) {
 	u := e.userOf(principal)
-	e.refreshRights(u)
-	refusal := e.exceeded(u.rights, limitMemory, e.limits.Memory(), e.memory+more, u.Memory+more)
-	if refusal != nil {
+	e.refreshPermissions(u)
+	rejection := e.exceeded(u.permissions, limitMemory, e.limits.Memory(), e.memory+more, u.Memory+more)
+	if rejection != nil {
 		e.forgetUser(u)
 	}
-	return u, refusal
+	return u, rejection
 }
 
-// addReceipt keeps a receipt that follows no lease, or returns a refusal if there is no room for it.
+// addReceipt keeps a receipt that follows no lease, or returns a rejection if there is no room for it.
 func (e *Engine) addReceipt(hash [32]byte, principal string, r receipt) Result {
-	u, refusal := e.userWithCapacity(principal, r.memory())
-	if refusal == nil {
+	u, rejection := e.userWithCapacity(principal, r.memory())
+	if rejection == nil {
 		e.keepReceipt(e.time, hash, u, r)
 	}
-	return refusal
+	return rejection
 }
 
 // memory includes a long path, which may also be part of the name of a limit.

@@ -5,11 +5,11 @@ package engine
 func (e *Engine) release(s *session, c *Release) Result {
 	l, found := e.findLock(c.Path)
 	if !found {
-		return e.refuse(ReasonNotHolder)
+		return e.reject(ReasonNotHolder)
 	}
 	g, found := l.named(s, c.Owner, c.Token)
 	if !found {
-		return e.refuse(ReasonNotHolder)
+		return e.reject(ReasonNotHolder)
 	}
 	if g.count == 1 {
 		e.endGrant(c.Path, g.token, EndReleased)

@@ -55,11 +55,11 @@ func recordLogs(t *testing.T) (logs []recordedLog) {
 		var entries []recordedEntry
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.t = t
-			answer := s.play(d)
+			response := s.play(d)
 			for _, entry := range s.log[len(entries):] { // at most one
 				entries = append(entries, recordedEntry{entry.Index, entry.Term, AppendBatch(nil, entry.Batch), snapshot(t, s.engine)})
 			}
-			return answer
+			return response
 		})
 		logs = append(logs, recordedLog{filepath.Base(path), s.limits, entries})
 	})

@@ -76,12 +76,12 @@ func TestClientsOfTheOldEpochCannotContinueTheirSessions(t *testing.T) {
 	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: []Command{
 		&OpenSession{SecretHash: secret, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"},
 		&Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive},
-		&Silent{Term: 1, Session: 1, Observed: 9 * time.Second},
+		&Unresponsive{Term: 1, Session: 1, Observed: 9 * time.Second},
 	}}})
 	next := renewed(t, e, 2)
 	s, found := next.Session(1)
 	require.True(t, found)
-	assert.Zero(t, s.Silence, "the client may have sent heartbeats since")
+	assert.Zero(t, s.Unresponsive, "the client may have sent heartbeats since")
 	assert.Equal(t, SessionAlive, s.State)
 	assert.NotEqual(t, secret, s.SecretHash, "the old secret must not bind the session")
 	retry := &OpenSession{SecretHash: secret, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"}

@@ -5,17 +5,17 @@ import (
 	"lockstep/internal/probe"
 )
 
-// request executes a client's command exactly once. The answer for a sequence is kept until the
-// client acknowledges it, and returned to every retry. Refusals because of the sequence or the
-// session are not kept: they have no effect, and a retry gets the same refusal as long as its
+// request executes a client's command exactly once. The response for a sequence is kept until the
+// client acknowledges it, and returned to every retry. Rejections because of the sequence or the
+// session are not kept: they have no effect, and a retry gets the same rejection as long as its
 // reason persists. Two requests with the same sequence are the same request if their bodies are equal.
 func (e *Engine) request(c Command) Result {
 	header := c.header()
 	e.scratch = appendIdentity(e.scratch[:0], c)
 	fingerprint := fingerprint.Of(uint64(c.Kind()), e.scratch) | 1 // never anyRequest
-	s, answer := e.admit(header, fingerprint)
-	if answer != nil {
-		return answer
+	s, response := e.admit(header, fingerprint)
+	if response != nil {
+		return response
 	}
 	result := e.forbidden(s, c)
 	if result == nil {
@@ -54,25 +54,25 @@ func (e *Engine) performWithOwnBudget(s *session, c Command) Result {
 	return result
 }
 
-// admit returns the touched session of a request that must be executed, or otherwise the answer.
+// admit returns the touched session of a request that must be executed, or otherwise the response.
 func (e *Engine) admit(r *Request, fingerprint uint64) (*session, Result) {
-	s, refusal := e.living(r.Session)
-	if refusal != nil {
-		return nil, refusal
+	s, rejection := e.living(r.Session)
+	if rejection != nil {
+		return nil, rejection
 	}
 	s = e.touchSession(s)
 	e.acknowledge(s, r)
 	if r.Sequence <= s.ackedThrough {
-		probe.Reached(probe.EngineRefusedWhatWasAcknowledged)
-		return nil, e.refuse(ReasonSequenceAcknowledged)
+		probe.Reached(probe.EngineRejectedWhatWasAcknowledged)
+		return nil, e.reject(ReasonSequenceAcknowledged)
 	}
 	if r.Sequence > s.ackedThrough+ReplyWindow {
-		return nil, e.refuse(ReasonSequenceWindow)
+		return nil, e.reject(ReasonSequenceWindow)
 	}
 	if i, found := s.findReply(r.Sequence); found {
 		kept := &s.replies[i]
 		if kept.fingerprint != fingerprint && kept.fingerprint != anyRequest {
-			return nil, e.refuse(ReasonSequenceReused)
+			return nil, e.reject(ReasonSequenceReused)
 		}
 		if kept.fingerprint == anyRequest {
 			probe.Reached(probe.EngineCameAfterItsCancellation)

@@ -98,7 +98,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
-// check refuses a header that no engine writes.
+// check rejects a header that no engine writes.
 func (st *state) check() error {
 	if err := (Config{st.epoch, st.limits}).Validate(); err != nil {
 		return err

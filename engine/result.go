@@ -6,18 +6,18 @@ import (
 	"lockstep/engine/authz"
 )
 
-// Result is the answer to one command: one of the structs that are marked as answers; the set is closed. A refusal is a
-// Result like any other. Snapshots have the answers that are kept for retries, with the numbers of their marks, and encode
+// Result is the response to one command: one of the structs that are marked as answers; the set is closed. A rejection is a
+// Result like any other. Snapshots have the responses that are kept for retries, with the numbers of their marks, and encode
 // them as the log encodes a Command.
 type Result interface {
-	// kept returns the number of an answer's kind if the answer is kept for retries, and otherwise
+	// kept returns the number of a response's kind if the response is kept for retries, and otherwise
 	// 0.
 	kept() keptKind
 }
 
 // BecameLeader answers BecomeLeader: a leadership has begun.
 //
-//lockstep:answer 0
+//lockstep:response 0
 type BecameLeader struct {
 	// Time is the log time at which the leadership began.
 	Time LogTime
@@ -25,7 +25,7 @@ type BecameLeader struct {
 
 // Opened answers OpenSession.
 //
-//lockstep:answer 0
+//lockstep:response 0
 type Opened struct {
 	Session  SessionID
 	TTL      time.Duration
@@ -35,12 +35,12 @@ type Opened struct {
 
 // Done answers Tick, EndSession, Silent, Alive, ExpireSession and RevocationSeen.
 //
-//lockstep:answer 1
+//lockstep:response 1
 type Done struct{ Position Position }
 
 // Granted answers Acquire and Convert.
 //
-//lockstep:answer 2
+//lockstep:response 2
 type Granted struct {
 	Grant Grant
 	// And holds the grants of the other requested locks, by path.
@@ -52,7 +52,7 @@ type Granted struct {
 
 // Queued answers Acquire and Convert if the request has to wait.
 //
-//lockstep:answer 3
+//lockstep:response 3
 type Queued struct {
 	Waiter WaiterID
 	// Ahead counts the requests before it in the queue.
@@ -62,7 +62,7 @@ type Queued struct {
 
 // Released answers Release.
 //
-//lockstep:answer 4
+//lockstep:response 4
 type Released struct {
 	// Remaining is the number of acquisitions that still have to be released.
 	Remaining uint32
@@ -71,7 +71,7 @@ type Released struct {
 
 // Revoked answers Revoke.
 //
-//lockstep:answer 16
+//lockstep:response 16
 type Revoked struct {
 	// Number is the number of the revocation that the holder has to confirm; 0 if the grant has
 	// ended.
@@ -98,7 +98,7 @@ const (
 
 // Cancelled answers Cancel.
 //
-//lockstep:answer 5
+//lockstep:response 5
 type Cancelled struct {
 	Outcome CancelOutcome
 	// Grant and HoldRemaining are set with WasGranted. And holds the other grants of the request
@@ -109,16 +109,16 @@ type Cancelled struct {
 	Position      Position
 }
 
-// Refused answers any command that the engine refuses. The command has no effect.
+// Rejected answers any command that the engine rejects. The command has no effect.
 //
-//lockstep:answer 6
-type Refused struct {
+//lockstep:response 6
+type Rejected struct {
 	Reason Reason
 	// Detail is a sentence for humans. It is the same on every replica.
 	Detail string
 	// Holder is set with ReasonHeld to one of the holders, if there are any, and with
 	// ReasonUpgradeConflict to the holder whose conversion waits. Otherwise it is nil: a session may keep many
-	// refusals for retries.
+	// rejections for retries.
 	Holder *Grant
 	Cause
 	// RetryAfter is set if it helps to retry later.
@@ -126,12 +126,12 @@ type Refused struct {
 	// Age is the age of the owner, with ReasonDeadlock and ReasonDied. The owner keeps it until its
 	// next grant, and so eventually becomes the oldest.
 	Age uint64
-	// Links describes the deadlock, with ReasonDeadlock. The first link is the refused request.
+	// Links describes the deadlock, with ReasonDeadlock. The first link is the rejected request.
 	Links    []Link
 	Position Position
 }
 
-// Cause holds the facts behind a refusal. The Reason determines which fields are set.
+// Cause holds the facts behind a rejection. The Reason determines which fields are set.
 type Cause struct {
 	// Limit names the limit that the request would exceed.
 	Limit string
@@ -141,7 +141,7 @@ type Cause struct {
 	// caller may not be allowed to see.
 	Path string
 	// Permission is the missing permission, with ReasonForbidden.
-	Permission authz.Verbs
+	Permission authz.Permissions
 	// EndReason is why the lease ended, with ReasonLeaseEnded.
 	EndReason EndReason
 	// Unconfirmed is set with ReasonMoving if the cluster's route table is not confirmed.
@@ -150,7 +150,7 @@ type Cause struct {
 	Quota uint32
 }
 
-// Reason numbers the reasons of refusals as lockstep.v1.Reason does.
+// Reason numbers the reasons of rejections as lockstep.v1.Reason does.
 //
 //lockstep:enum Reason
 type Reason uint8

@@ -12,11 +12,11 @@ import "lockstep/internal/probe"
 func (e *Engine) revoke(s *session, c *Revoke) Result {
 	l, found := e.findLock(c.Path)
 	if !found {
-		return e.refuse(ReasonNoGrant)
+		return e.reject(ReasonNoGrant)
 	}
 	g, found := l.holders.get(c.Token)
 	if !found {
-		return e.refuse(ReasonNoGrant)
+		return e.reject(ReasonNoGrant)
 	}
 	by := &Revoker{Client: s.client, Reason: c.Reason}
 	switch {

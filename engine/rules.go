@@ -25,16 +25,16 @@ type Scheme uint8
 const (
 	// Timeout does nothing about deadlocks: waits end at their deadlines.
 	Timeout Scheme = 1
-	// Detect finds deadlocks and refuses one of the requests; see breakDeadlock.
+	// Detect finds deadlocks and rejects one of the requests; see breakDeadlock.
 	Detect Scheme = 2
-	// WaitDie lets an owner wait only for younger owners, and refuses its request otherwise. An
+	// WaitDie lets an owner wait only for younger owners, and rejects its request otherwise. An
 	// older owner may still go ahead later, because of a policy or a conversion. Deadlocks that
 	// result are found as with Detect.
 	WaitDie Scheme = 3
 	// WoundWait lets an owner wait only for older owners. Younger owners are asked to release what
 	// it needs. A younger owner may still go ahead later, as with WaitDie.
 	WoundWait Scheme = 4
-	// Ordered refuses a lock whose path comes before that of a lock the owner holds.
+	// Ordered rejects a lock whose path comes before that of a lock the owner holds.
 	Ordered Scheme = 5
 )
 

@@ -30,7 +30,7 @@ func (s *scenario) routes(w words) Command {
 		length := w.duration("for", time.Minute)
 		return &Drain{Request: s.header(w), Range: rangeOf(w.name(2)), To: w.text("to", "there"), Number: number, For: length}
 	case "give":
-		return &GiveRange{Request: s.header(w), Number: number}
+		return &TransferRange{Request: s.header(w), Number: number}
 	}
 	c := &CopyValues{Request: s.header(w), Range: rangeOf(w.name(2)), Number: number}
 	for _, text := range w.names[3:] {
@@ -80,10 +80,10 @@ func printTable(b *strings.Builder, v *FilteredView) {
 	}
 }
 
-// mayGive prints what the leader says to a GiveRange for a target without values.
+// mayGive prints what the leader says to a TransferRange for a target without values.
 func mayGive(v *View, number Token) string {
-	if refusal := v.RefuseGive(&GiveRange{Number: number}); refusal != nil {
-		return refusal.Detail + "\n"
+	if rejection := v.RejectGive(&TransferRange{Number: number}); rejection != nil {
+		return rejection.Detail + "\n"
 	}
 	return "needs the log\n"
 }

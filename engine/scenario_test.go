@@ -18,7 +18,7 @@ import (
 )
 
 // TestScenarios plays the files in testdata. Each command line is one entry, at the log time of the
-// last "at"; "batch" puts several commands into one entry. The answers are printed first, then the
+// last "at"; "batch" puts several commands into one entry. The responses are printed first, then the
 // events. testdata/README.md describes the language.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
@@ -40,7 +40,7 @@ type scenario struct {
 	term     uint64
 	now      time.Duration
 	sessions map[string]*scenarioSession
-	// unchecked disables the checks of invariants: a bug is introduced, and the answers should reveal
+	// unchecked disables the checks of invariants: a bug is introduced, and the responses should reveal
 	// it.
 	unchecked bool
 }
@@ -90,8 +90,8 @@ func (s *scenario) play(d *datadriven.TestData) string {
 	case "restore":
 		return s.restore()
 	}
-	if answer, isRead := s.read(w); isRead {
-		return answer
+	if response, isRead := s.read(w); isRead {
+		return response
 	}
 	return s.apply(s.command(w))
 }
@@ -117,8 +117,8 @@ func (s *scenario) command(w words) Command {
 		return &RaiseClusterVersion{Term: w.number("term", s.term), Version: ClusterVersion(w.number("to", uint64(MaxClusterVersion)))}
 	case "open":
 		return s.open(w)
-	case "silent":
-		return &Silent{Term: w.number("term", s.term), Session: s.session(w).id, Observed: w.duration("for", time.Second)}
+	case "unresponsive":
+		return &Unresponsive{Term: w.number("term", s.term), Session: s.session(w).id, Observed: w.duration("for", time.Second)}
 	case "alive":
 		return &Alive{Term: w.number("term", s.term), Session: s.session(w).id}
 	case "expire":
@@ -148,7 +148,7 @@ func (s *scenario) command(w words) Command {
 	case "set":
 		c := &SetValue{
 			Request: s.header(w), Path: w.name(2), Token: Token(w.number("token", 0)), Data: w.text("to", ""),
-			Version: Version(w.number("version", 0)), GoesWithGrant: w.has("goes"),
+			Version: Version(w.number("version", 0)), Ephemeral: w.has("goes"),
 		}
 		_, c.Checked = w.options["version"]
 		return c
@@ -298,7 +298,7 @@ func (s *scenario) apply(commands ...Command) string {
 	return b.String()
 }
 
-// learn records what a client would learn from an answer.
+// learn records what a client would learn from a response.
 func (s *scenario) learn(c Command, r Result) {
 	opened, ok := r.(*Opened)
 	if !ok {
@@ -362,8 +362,8 @@ func (s *scenario) read(w words) (string, bool) {
 		}
 		printLock(&b, info)
 	case "dry-run":
-		if answer, needsLog := e.DryRun(s.keys(w)); !needsLog {
-			return fmt.Sprintln(answer), true
+		if response, needsLog := e.DryRun(s.keys(w)); !needsLog {
+			return fmt.Sprintln(response), true
 		}
 		return "needs the log\n", true
 	case "locks":
@@ -446,7 +446,7 @@ func (s *scenario) printSession(b *strings.Builder, id SessionID) {
 		return
 	}
 	fmt.Fprintf(b, "%v silence=%v grants=%d waiters=%d changed=%v last sequence=%d\n",
-		info.State, info.Silence, info.Grants, info.Waiters, info.GrantsChanged, info.LastSequence)
+		info.State, info.Unresponsive, info.Grants, info.Waiters, info.GrantsChanged, info.LastSequence)
 	for _, m := range e.SessionRevocations(id, 100) {
 		fmt.Fprintf(b, "  is to let go: revocation=%d token=%d\n", m.Number, m.Token)
 	}

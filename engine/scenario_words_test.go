@@ -87,9 +87,9 @@ func (s *scenario) acl(w words) Command {
 		if len(parts) == 3 && parts[1] == "quota" {
 			c.List.Quotas = append(c.List.Quotas, quota(s.t, parts[0], parts[2]))
 		} else if len(parts) == 3 {
-			verbs, found := byName[authz.Verbs](parts[2])
+			verbs, found := byName[authz.Permissions](parts[2])
 			require.True(s.t, found, parts[2])
-			c.List.Rules = append(c.List.Rules, authz.Rule{Principal: parts[0], Path: parts[1], Verbs: verbs})
+			c.List.Rules = append(c.List.Rules, authz.Rule{Principal: parts[0], Path: parts[1], Permissions: verbs})
 		}
 	}
 	c.List.Sort()

@@ -36,7 +36,7 @@ type session struct {
 
 	lastSequence uint64
 	ackedThrough uint64
-	// replies holds the answers above ackedThrough, by sequence.
+	// replies holds the responses above ackedThrough, by sequence.
 	replies []reply
 	// endedWaits holds the outcomes that the client has not acknowledged as seen, by position.
 	endedWaits []WaitOutcome
@@ -62,7 +62,7 @@ type session struct {
 	user *user
 }
 
-// reply is an answer kept for retries.
+// reply is a response kept for retries.
 type reply struct {
 	sequence uint64
 	// fingerprint identifies the request, or is anyRequest.
@@ -70,7 +70,7 @@ type reply struct {
 	result      Result
 }
 
-// anyRequest marks the answer kept for a request that was cancelled before it arrived. Whatever the
+// anyRequest marks the response kept for a request that was cancelled before it arrived. Whatever the
 // request contains, it is not executed.
 const anyRequest = 0
 
@@ -264,7 +264,7 @@ func (s *session) info() SessionInfo {
 		SecretHash:    s.secretHash,
 		TTL:           s.ttl,
 		Grace:         s.grace,
-		Silence:       s.silence,
+		Unresponsive:  s.silence,
 		Grants:        s.grants,
 		Waiters:       s.waiters,
 		Opened:        s.opened,
@@ -274,7 +274,7 @@ func (s *session) info() SessionInfo {
 	}
 }
 
-// findReply returns the index at which the answer for a sequence is kept, or at which it would be
+// findReply returns the index at which the response for a sequence is kept, or at which it would be
 // inserted.
 func (s *session) findReply(sequence uint64) (int, bool) {
 	last := len(s.replies) - 1
@@ -286,7 +286,7 @@ func (s *session) findReply(sequence uint64) (int, bool) {
 	})
 }
 
-// keep keeps an answer for retries.
+// keep keeps a response for retries.
 func (e *Engine) keep(s *session, sequence, fingerprint uint64, result Result) {
 	i, _ := s.findReply(sequence)
 	s.replies = slices.Insert(s.replies, i, reply{sequence, fingerprint, result})
@@ -300,7 +300,7 @@ func (e *Engine) conclude(s *session, o WaitOutcome) {
 	e.keeps(s, memoryOfOutcome)
 }
 
-// forgetReplies deletes the answers up to a sequence.
+// forgetReplies deletes the responses up to a sequence.
 func (e *Engine) forgetReplies(s *session, through uint64) {
 	i, memory := 0, 0
 	for i < len(s.replies) && s.replies[i].sequence <= through {
@@ -311,7 +311,7 @@ func (e *Engine) forgetReplies(s *session, through uint64) {
 	e.keeps(s, -memory)
 }
 
-// acknowledge deletes the answers and outcomes that the client no longer needs.
+// acknowledge deletes the responses and outcomes that the client no longer needs.
 func (e *Engine) acknowledge(s *session, r *Request) {
 	if r.AckedThrough > s.ackedThrough {
 		s.ackedThrough = r.AckedThrough

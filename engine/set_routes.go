@@ -25,7 +25,7 @@ type InitRoutes struct {
 	Cluster    string
 }
 
-// SetClusters merges news of clusters into the table. After news other than addresses, the cluster refuses tables that were read
+// SetClusters merges news of clusters into the table. After news other than addresses, the cluster rejects tables that were read
 // before, and its drain ends. It is SetEpochs in tla/Move.tla.
 //
 //lockstep:command 30
@@ -58,10 +58,10 @@ type Spread struct {
 // keysNamespace has the keys of the Redis port.
 const keysNamespace = "/redis"
 
-func (*InitRoutes) lock() (string, authz.Verbs)  { return everything, authz.Admin }
-func (*SetClusters) lock() (string, authz.Verbs) { return everything, authz.Admin }
-func (*SetRoutes) lock() (string, authz.Verbs)   { return everything, authz.Admin }
-func (*Spread) lock() (string, authz.Verbs)      { return everything, authz.Admin }
+func (*InitRoutes) lock() (string, authz.Permissions)  { return everything, authz.Admin }
+func (*SetClusters) lock() (string, authz.Permissions) { return everything, authz.Admin }
+func (*SetRoutes) lock() (string, authz.Permissions)   { return everything, authz.Admin }
+func (*Spread) lock() (string, authz.Permissions)      { return everything, authz.Admin }
 
 func textOf(err error) string {
 	if err == nil {
@@ -114,7 +114,7 @@ func (e *Engine) initRoutes(s *session, c *InitRoutes) Result {
 		table = *e.Routes()
 	}
 	if table.Federation != c.Federation || len(table.Routes) > 0 || len(table.Clusters) > 1 {
-		return e.refuseRoutes("cluster %s already belongs to federation %s: see `lockstep routes`", table.Cluster, table.Federation)
+		return e.rejectRoutes("cluster %s already belongs to federation %s: see `lockstep routes`", table.Cluster, table.Federation)
 	}
 	table.Confirmed = true
 	table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: table.Cluster}}
@@ -122,33 +122,33 @@ func (e *Engine) initRoutes(s *session, c *InitRoutes) Result {
 }
 
 func (e *Engine) setClusters(s *session, c *SetClusters) Result {
-	if refusal := e.checkFederation(c.Federation); refusal != nil {
-		return refusal
+	if rejection := e.checkFederation(c.Federation); rejection != nil {
+		return rejection
 	}
 	old, next := e.Routes(), *e.Routes()
 	next.Clusters = old.Clusters.Merge(c.Clusters...)
 	switch self := next.Self(); {
 	case self.Epoch != old.Self().Epoch:
-		return e.refuseRoutes("another cluster named %s has begun later than this one, with token %d: if that one still runs, stop this one; "+
+		return e.rejectRoutes("another cluster named %s has begun later than this one, with token %d: if that one still runs, stop this one; "+
 			"otherwise a clock was wrong, so restore this one again with --above-token", self.Name, self.Epoch)
 	case self.State() == routes.Removed && slices.ContainsFunc(old.Routes, old.Owns):
-		return e.refuseRoutes("cluster %s still owns ranges: move them before you remove it", self.Name)
+		return e.rejectRoutes("cluster %s still owns ranges: move them before you remove it", self.Name)
 	}
 	return e.putTable(s, everything, next)
 }
 
 func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
-	if refusal := e.checkFederation(c.Table.Federation); refusal != nil {
-		return refusal
+	if rejection := e.checkFederation(c.Table.Federation); rejection != nil {
+		return rejection
 	}
 	old, next := e.Routes(), *e.Routes()
 	switch {
 	case !old.Clusters.Agree(c.Table.Clusters):
-		return e.refuseRoutes("a cluster was added, removed or restored meanwhile: run `lockstep routes sync`")
+		return e.rejectRoutes("a cluster was added, removed or restored meanwhile: run `lockstep routes sync`")
 	case c.Confirm && old.Confirmed:
 		return &Done{Position: e.position()} // the merge may include a move that a restore has undone
 	case !c.Confirm && (!old.Confirmed || !c.Table.Confirmed):
-		return e.refuseRoutes("%s", detail(ReasonMoving, Cause{Unconfirmed: true}))
+		return e.rejectRoutes("%s", detail(ReasonMoving, Cause{Unconfirmed: true}))
 	}
 	// The number of the source does not suffice: a second restore may bring back a move that the first had undone.
 	number := max(uint64(e.lastToken), c.Table.Highest()) + 1
@@ -165,26 +165,26 @@ func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
 		return newest
 	})
 	if rival != nil {
-		return e.refuseRoutes("cluster %s serves paths of %v, but another table has a later route for them, to %s: "+
+		return e.rejectRoutes("cluster %s serves paths of %v, but another table has a later route for them, to %s: "+
 			"was a cluster confirmed without the others? Stop its clients, and restore it", old.Cluster, rival.Range, rival.Cluster)
 	}
 	return e.putTable(s, everything, next)
 }
 
 func (e *Engine) spread(s *session, c *Spread) Result {
-	if refusal := e.checkConfirmed(); refusal != nil {
-		return refusal
+	if rejection := e.checkConfirmed(); rejection != nil {
+		return rejection
 	}
 	next := *e.Routes()
 	if next.Routes.IsSpread(c.Path) {
 		return &Done{Position: e.position()}
 	}
-	if refusal := e.refuseUses([]use{{path: c.Path, isNew: true}}); refusal != nil {
-		refusal.Position = e.position()
-		return refusal
+	if rejection := e.rejectUses([]use{{path: c.Path, isNew: true}}); rejection != nil {
+		rejection.Position = e.position()
+		return rejection
 	}
 	if l, found := e.findLock(c.Path); found && l.used() {
-		return e.refuseRoutes("%[1]s itself is locked or has a value, and no cluster would own it: see `lockstep explain %[1]s`", c.Path)
+		return e.rejectRoutes("%[1]s itself is locked or has a value, and no cluster would own it: see `lockstep explain %[1]s`", c.Path)
 	}
 	route := next.Routes.Find(c.Path)
 	route.Range = c.slots()
@@ -192,7 +192,7 @@ func (e *Engine) spread(s *session, c *Spread) Result {
 	prefixes := next.Routes.Prefixes()
 	spread := slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return !next.Routes.IsSpread(prefix) })
 	if len(prefixes)-1 > routes.MaxNamespaces || len(spread) > routes.MaxSpread {
-		return e.refuseRoutes("at most %d namespaces can have routes, and %d of them slots", routes.MaxNamespaces, routes.MaxSpread)
+		return e.rejectRoutes("at most %d namespaces can have routes, and %d of them slots", routes.MaxNamespaces, routes.MaxSpread)
 	}
 	return e.putTable(s, c.Path, next)
 }
@@ -200,9 +200,9 @@ func (e *Engine) spread(s *session, c *Spread) Result {
 func (e *Engine) checkFederation(name string) Result {
 	switch table := e.Routes(); {
 	case table == nil:
-		return e.refuseRoutes("the cluster belongs to no federation: start its nodes with the option federation: %s", name)
+		return e.rejectRoutes("the cluster belongs to no federation: start its nodes with the option federation: %s", name)
 	case table.Federation != name:
-		return e.refuseRoutes("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, name)
+		return e.rejectRoutes("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, name)
 	}
 	return nil
 }
@@ -210,9 +210,9 @@ func (e *Engine) checkFederation(name string) Result {
 func (e *Engine) checkConfirmed() Result {
 	switch table := e.Routes(); {
 	case table == nil:
-		return e.refuseRoutes("the cluster belongs to no federation: begin with `lockstep routes init`")
+		return e.rejectRoutes("the cluster belongs to no federation: begin with `lockstep routes init`")
 	case !table.Confirmed:
-		return e.refuseRoutes("%s", detail(ReasonMoving, Cause{Unconfirmed: true}))
+		return e.rejectRoutes("%s", detail(ReasonMoving, Cause{Unconfirmed: true}))
 	}
 	return nil
 }
@@ -220,7 +220,7 @@ func (e *Engine) checkConfirmed() Result {
 // putTable replaces the table, and raises the token counter to its numbers. s is nil for a command of the service.
 func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
 	if err := table.Validate(); err != nil {
-		return e.refuseRoutes("%v", err)
+		return e.rejectRoutes("%v", err)
 	}
 	old, next := e.Routes(), &federation{table: &table}
 	if old != nil {

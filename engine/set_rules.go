@@ -20,7 +20,7 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 		return &Done{Position: e.position()}
 	}
 	if c.Hierarchy != Unset && c.Path != namespace && (present.Hierarchy || c.Hierarchy != Unchanged || c.Scheme != 0) {
-		return e.refuse(ReasonNamespaceRules)
+		return e.reject(ReasonNamespaceRules)
 	}
 	next := c.change(present)
 	if c.Hierarchy == Unset {
@@ -31,15 +31,15 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 		switch {
 		case locked:
 			probe.Reached(probe.EngineKeptHierarchy)
-			return e.refuse(ReasonNamespaceInUse)
+			return e.reject(ReasonNamespaceInUse)
 		case len(valued) > MaxValued:
 			return e.exhausted(limitValued)
 		}
 		e.resetFloors(valued)
 	}
 	if !set {
-		if refusal := e.checkRulesCapacity(s); refusal != nil {
-			return refusal
+		if rejection := e.checkRulesCapacity(s); rejection != nil {
+			return rejection
 		}
 	}
 	at := e.emit(Event{Kind: EventRulesSet, Path: c.Path, Client: s.client})
@@ -86,10 +86,10 @@ func (e *Engine) rulesWithout(path string) Rules {
 	return DefaultRules()
 }
 
-// checkRulesCapacity refuses rules for another path if that would exceed a limit. Rules for a lock may also need rules for its
+// checkRulesCapacity rejects rules for another path if that would exceed a limit. Rules for a lock may also need rules for its
 // namespace.
 func (e *Engine) checkRulesCapacity(s *session) Result {
-	of, own := e.rightsOf(s), int(s.user.Rules)+2
+	of, own := e.permissionsOf(s), int(s.user.Rules)+2
 	return e.exceeded(of, limitRules, MaxRules, e.rules.Len()+2, own)
 }
 

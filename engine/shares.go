@@ -15,11 +15,11 @@ const (
 	// shareOfAll bounds what one principal uses, in relation to what it leaves to others. So one principal alone may use
 	// three quarters of a limit, two may use three sevenths each, and there is always room for the next one.
 	shareOfAll = 3
-	// ofOnePrincipal follows the name of a limit in the refusal of a principal that would use too much of it.
+	// ofOnePrincipal follows the name of a limit in the rejection of a principal that would use too much of it.
 	ofOnePrincipal = " of one principal, which must leave room for others,"
 )
 
-// exceeded refuses what would exceed a limit, or the share that one principal may have of it, and otherwise returns
+// exceeded rejects what would exceed a limit, or the share that one principal may have of it, and otherwise returns
 // nil. used and own are what all principals and this one would use. Shares do not apply to operators, or while there are no access rules.
 func (e *Engine) exceeded(of *authz.Of, name string, limit uint64, used, own int) Result {
 	if !of.Operator() {
@@ -58,7 +58,7 @@ const (
 	memoryOfWaiter = 1024
 	// memoryOfOutcome is for the outcome of a wait.
 	memoryOfOutcome = 128
-	// memoryOfDeadlock is for an answer that describes a deadlock.
+	// memoryOfDeadlock is for a response that describes a deadlock.
 	memoryOfDeadlock = 8192
 	// memoryOfLease is for the record of a lease. It covers the receipt that follows the record.
 	memoryOfLease   = 1536
@@ -90,14 +90,14 @@ func (w *waiter) takes(waits bool) int {
 	return n
 }
 
-// memoryOf returns what an answer takes while it is kept for retries. The limit on sessions covers short answers.
-func memoryOf(answer Result) int {
-	switch a := answer.(type) {
+// memoryOf returns what a response takes while it is kept for retries. The limit on sessions covers short answers.
+func memoryOf(response Result) int {
+	switch a := response.(type) {
 	case *Granted:
 		return memoryOfGrants(a.And)
 	case *Cancelled:
 		return memoryOfGrants(a.And)
-	case *Refused:
+	case *Rejected:
 		if len(a.Links) > 0 {
 			return memoryOfDeadlock
 		}
@@ -129,7 +129,7 @@ func (e *Engine) keeps(s *session, memory int) {
 	}
 }
 
-// overMemory refuses a request that would take more bytes than there are, or than the share of its principal.
+// overMemory rejects a request that would take more bytes than there are, or than the share of its principal.
 func (e *Engine) overMemory(s *session, more int) Result {
-	return e.exceeded(e.rightsOf(s), limitMemory, e.limits.Memory(), e.memory+more, s.user.Memory+more)
+	return e.exceeded(e.permissionsOf(s), limitMemory, e.limits.Memory(), e.memory+more, s.user.Memory+more)
 }

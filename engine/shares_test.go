@@ -17,10 +17,10 @@ func shared(t *testing.T) *trial {
 	t.Helper()
 	tr := newTrial(t, func(l *Limits) { l.Locks, l.ValueBytes, l.Sessions = 256, 4096, 4096 })
 	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: authz.List{Rules: []authz.Rule{
-		{Principal: "p", Path: "/", Verbs: authz.Admin},
-		{Principal: "a", Path: "/a", Verbs: authz.Admin},
-		{Principal: "b", Path: "/b", Verbs: authz.Admin},
-		{Principal: "c*", Path: "/c", Verbs: authz.Admin},
+		{Principal: "p", Path: "/", Permissions: authz.Admin},
+		{Principal: "a", Path: "/a", Permissions: authz.Admin},
+		{Principal: "b", Path: "/b", Permissions: authz.Admin},
+		{Principal: "c*", Path: "/c", Permissions: authz.Admin},
 	}}}))
 	return tr
 }
@@ -81,7 +81,7 @@ func TestNobodyUsesUpWhatOthersNeed(t *testing.T) {
 				last = tr.do(&Acquire{
 					Request: tr.request(s), Owner: 2, Path: path[:2], Mode: Exclusive, Wait: WaitForever,
 				})
-				if last.kept() == new(Refused).kept() {
+				if last.kept() == new(Rejected).kept() {
 					break
 				}
 				tr.do(&Cancel{Request: tr.request(s), Target: tr.sequence[s] - 1})
@@ -104,7 +104,7 @@ func TestNobodyUsesUpWhatOthersNeed(t *testing.T) {
 			before := tr.UsageOf("a")
 			n := 0
 			for ; ; n++ {
-				if r, refused := c.fill(tr, tr.open("a"), fmt.Sprintf("/a/%03d", n)).(*Refused); refused {
+				if r, rejected := c.fill(tr, tr.open("a"), fmt.Sprintf("/a/%03d", n)).(*Rejected); rejected {
 					require.Equal(t, c.limit+ofOnePrincipal, r.Limit)
 					break
 				}
@@ -115,7 +115,7 @@ func TestNobodyUsesUpWhatOthersNeed(t *testing.T) {
 				tr.fine(c.fill(tr, tr.open("b"), fmt.Sprintf("/b/%03d", i)))
 			}
 			for full := false; !full; n++ { // many others use up the rest
-				_, full = c.fill(tr, tr.open(fmt.Sprint("c", n)), fmt.Sprintf("/c/%03d", n)).(*Refused)
+				_, full = c.fill(tr, tr.open(fmt.Sprint("c", n)), fmt.Sprintf("/c/%03d", n)).(*Rejected)
 				require.Less(t, n, 1000)
 			}
 			tr.fine(c.fill(tr, tr.open("p"), "/p/1"))
@@ -165,8 +165,8 @@ func TestLimitPlaces(t *testing.T) {
 		return tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: requested[0].Path, Mode: Shared, And: requested[1:]})
 	}
 	tr.fine(ask(8))
-	refused := ask(9).(*Refused)
-	assert.Equal(t, limitPlaces, refused.Limit)
-	assert.Contains(t, refused.Detail, "ask for fewer")
-	assert.Zero(t, refused.RetryAfter)
+	rejected := ask(9).(*Rejected)
+	assert.Equal(t, limitPlaces, rejected.Limit)
+	assert.Contains(t, rejected.Detail, "ask for fewer")
+	assert.Zero(t, rejected.RetryAfter)
 }

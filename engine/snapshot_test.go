@@ -35,8 +35,8 @@ func lived(t require.TestingT) *Engine {
 	}
 	apply := func(at time.Duration, commands ...Command) {
 		for _, r := range e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: LogTime(at), Commands: commands}}).Results {
-			refused, bad := r.(*Refused)
-			require.False(t, bad && refused.Reason == ReasonInvalid, "%v", r)
+			rejected, bad := r.(*Rejected)
+			require.False(t, bad && rejected.Reason == ReasonInvalid, "%v", r)
 		}
 	}
 	apply(0, &BecomeLeader{Node: "n1", Term: 1})
@@ -55,7 +55,7 @@ func lived(t require.TestingT) *Engine {
 		&Release{Request: h(2), Owner: 3, Path: "/b", Token: 3},
 		&Cancel{Request: h(2), Target: 40},
 		&Cancel{Request: h(2), Target: 2},
-		&Silent{Term: 1, Session: 2, Observed: time.Second},
+		&Unresponsive{Term: 1, Session: 2, Observed: time.Second},
 		&SetValue{Request: h(3), Path: "/v", Data: "kept"},
 	)
 	apply(2*time.Second, &Tick{Term: 1})
@@ -75,7 +75,7 @@ func lived(t require.TestingT) *Engine {
 func governed(t require.TestingT) *Engine {
 	e := lived(t)
 	list := authz.List{
-		Rules:   []authz.Rule{{Principal: "p", Path: "/", Verbs: authz.Admin}, {Principal: "t*", Path: "/t", Verbs: authz.Value}},
+		Rules:   []authz.Rule{{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "t*", Path: "/t", Permissions: authz.Value}},
 		Quotas:  []authz.Quota{{Principal: "*", Sessions: 100, Requests: 5}},
 		Revoked: []authz.Revoked{{Principal: "t", Before: 1 << 30}},
 	}
@@ -89,7 +89,7 @@ func governed(t require.TestingT) *Engine {
 	return e
 }
 
-func TestSnapshotWithRightsComesBack(t *testing.T) {
+func TestSnapshotWithPermissionsComesBack(t *testing.T) {
 	e := governed(t)
 	data := snapshot(t, e)
 	got, err := Restore(bytes.NewReader(data), Config{})
@@ -179,13 +179,13 @@ func TestSnapshotFormatIsPinned(t *testing.T) {
 		acquire b /d/2
 		acquire a /d/2 wait=forever
 		open inner principal=a inside=a`) {
-		require.NotContains(t, s.apply(s.command(parse(t, line))), "refused", line)
+		require.NotContains(t, s.apply(s.command(parse(t, line))), "rejected", line)
 	}
 	require.Contains(t, s.apply(s.command(parse(t, "acquire b /d/1 wait=forever"))), "deadlock")
 	pinned(t, "testdata/snapshot_sessions", s.engine)
 }
 
-func TestObsoleteSnapshotsAreRefused(t *testing.T) {
+func TestObsoleteSnapshotsAreRejected(t *testing.T) {
 	data, err := os.ReadFile("testdata/snapshot_obsolete")
 	require.NoError(t, err)
 	for version := byte(4); version < snapshotVersion; version++ { // all that pre-release builds wrote
@@ -221,7 +221,7 @@ func TestRestoreTakesOrChecksTheConfiguration(t *testing.T) {
 	}
 }
 
-func TestRestoreRefusesEveryDamagedByte(t *testing.T) {
+func TestRestoreRejectsEveryDamagedByte(t *testing.T) {
 	data := snapshot(t, lived(t))
 	for i := range data {
 		damaged := bytes.Clone(data)
@@ -317,7 +317,7 @@ func TestResealMakesWhatWriteSnapshotMakes(t *testing.T) {
 	require.Equal(t, data, reseal(data))
 }
 
-// A snapshot with correct checksums is either refused or gives a valid state that writes the same
+// A snapshot with correct checksums is either rejected or gives a valid state that writes the same
 // bytes.
 func TestProp_RestoreIsSoundBehindTheChecksums(t *testing.T) {
 	good := snapshot(t, raised(t, governed(t)))

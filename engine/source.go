@@ -16,7 +16,7 @@ const (
 
 	// memoryOfSource is for the record of a source, in addition to its texts.
 	memoryOfSource = 96
-	// stepsForSources bounds the search of SourcesInTheWay.
+	// stepsForSources bounds the search of SourcesBlockers.
 	stepsForSources = 64
 )
 
@@ -66,8 +66,8 @@ func (l *lock) listed(g *grant) Grant {
 	return holder
 }
 
-// SourcesInTheWay returns up to MaxObstacles grants that block a waiting request and have a source. It looks at a few holders only.
-func (st *state) SourcesInTheWay(id WaiterID) (holders []Grant) {
+// SourcesBlockers returns up to MaxObstacles grants that block a waiting request and have a source. It looks at a few holders only.
+func (st *state) SourcesBlockers(id WaiterID) (holders []Grant) {
 	w, waits := st.waiting.Get(id)
 	if !waits {
 		return nil

@@ -27,10 +27,10 @@ func TestOnlyWebAddressesAreLinks(t *testing.T) {
 	for _, link := range []string{"javascript:alert(1)", "https://me:hunter2@ci"} {
 		c := leaseOf(10, "/a")
 		c.Source = &Source{Link: link}
-		refusal, refused := applyAfter(withLeases(), 0, c)[0].(*Refused)
-		require.True(t, refused, "%q", link)
-		assert.Contains(t, refusal.Detail, "the link")
-		assert.NotContains(t, refusal.Detail, "hunter2")
+		rejection, rejected := applyAfter(withLeases(), 0, c)[0].(*Rejected)
+		require.True(t, rejected, "%q", link)
+		assert.Contains(t, rejection.Detail, "the link")
+		assert.NotContains(t, rejection.Detail, "hunter2")
 	}
 }
 
@@ -59,7 +59,7 @@ func TestSourceStaysWithItsRequest(t *testing.T) {
 	acquire.Source = sourceOf("retry")
 	assert.Equal(t, queued, do(acquire))
 	assert.IsType(t, &Leased{}, do(leaseOf(10, "/a")), "a retry without a source")
-	assert.Equal(t, []Grant{holder("/a")}, e.SourcesInTheWay(queued.Waiter))
+	assert.Equal(t, []Grant{holder("/a")}, e.SourcesBlockers(queued.Waiter))
 	assert.Equal(t, sourceOf("holder"), e.Explain("/a", 1)[0].By[0].Holder.Source)
 
 	do(&ReleaseLease{SecretHash: hashOf(10), Principal: "p"})

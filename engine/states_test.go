@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// says describes an answer in a word or two.
+// says describes a response in a word or two.
 func says(r Result) string {
 	switch r := r.(type) {
 	case *BecameLeader:
@@ -34,7 +34,7 @@ func says(r Result) string {
 			return "revoking"
 		}
 		return "ended"
-	case *Refused:
+	case *Rejected:
 		return r.Reason.String()
 	default:
 		return "?"
@@ -51,7 +51,7 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 		reach  []Command
 	}{
 		"ALIVE":          {nil, nil},
-		"JEOPARDY":       {nil, []Command{&Silent{Term: 1, Session: 1, Observed: time.Second}}},
+		"JEOPARDY":       {nil, []Command{&Unresponsive{Term: 1, Session: 1, Observed: time.Second}}},
 		"EXPIRED":        {func(l *Limits) { l.FreedPerEntry = 1 }, []Command{&ExpireSession{Term: 1, Session: 1}}},
 		"EXPIRED by end": {func(l *Limits) { l.FreedPerEntry = 1 }, []Command{&EndSession{header(9)}}},
 		"gone":           {nil, []Command{&ExpireSession{Term: 1, Session: 1}}},
@@ -59,7 +59,7 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 	commands := map[string]Command{
 		"open":     openOf(1),
 		"end":      &EndSession{header(20)},
-		"silent":   &Silent{Term: 1, Session: 1, Observed: time.Second},
+		"unresponsive":   &Unresponsive{Term: 1, Session: 1, Observed: time.Second},
 		"alive":    &Alive{Term: 1, Session: 1},
 		"expire":   &ExpireSession{Term: 1, Session: 1},
 		"acquire":  &Acquire{Request: header(20), Owner: 3, Path: "/c", Mode: Shared},
@@ -70,10 +70,10 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 		"seen":     &RevocationSeen{header(20), 1},
 		"old term": &ExpireSession{Term: 2, Session: 1},
 	}
-	all := func(answer string) map[string]string {
+	all := func(response string) map[string]string {
 		row := map[string]string{}
 		for name := range commands {
-			row[name] = answer
+			row[name] = response
 		}
 		row["old term"] = "stale term"
 		return row
@@ -83,7 +83,7 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 		return row
 	}
 	living := map[string]string{
-		"open": "opened", "end": "done", "silent": "done", "alive": "done",
+		"open": "opened", "end": "done", "unresponsive": "done", "alive": "done",
 		"expire": "done", "acquire": "granted", "release": "released", "cancel": "withdrawn", "set": "value set",
 		"revoke": "revoking", "seen": "done",
 	}
@@ -222,7 +222,7 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 				tr.fine(tr.do(openOf(3)))
 				for _, c := range reach {
 					now := time.Duration(0)
-					if _, isTick := c.(*Tick); isTick {
+					if _, isRun := c.(*Tick); isRun {
 						now = time.Second
 					}
 					tr.fine(tr.at(now, c))
@@ -251,7 +251,7 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 	require.ElementsMatch(t, order, slices.Collect(maps.Keys(commands)))
 }
 
-func TestTransitionsRefuseIllegalEdges(t *testing.T) {
+func TestTransitionsRejectIllegalEdges(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		from SessionState

@@ -24,10 +24,10 @@ type user struct {
 	share int
 	// unclaimed counts its leases that wait or are not claimed yet.
 	unclaimed, receipts uint32
-	// rights and quota are those of the access control list with this version.
-	rights  *authz.Of
-	quota   authz.Quota
-	version uint64
+	// permissions and quota are those of the access control list with this version.
+	permissions *authz.Of
+	quota       authz.Quota
+	version     uint64
 }
 
 // Usages returns what each principal uses, in no order.
@@ -64,20 +64,20 @@ func (e *Engine) forgetUser(u *user) {
 	}
 }
 
-// refreshRights looks up the rights and the quota of a principal again if they may have changed.
-func (e *Engine) refreshRights(u *user) {
+// refreshPermissions looks up the permissions and the quota of a principal again if they may have changed.
+func (e *Engine) refreshPermissions(u *user) {
 	if e.acl != nil && u.version != e.acl.version {
-		u.rights = e.acl.Of(u.Principal)
+		u.permissions = e.acl.Of(u.Principal)
 		u.quota = e.acl.QuotaOf(u.Principal)
 		u.version = e.acl.version
 	}
 }
 
-// rightsOf returns the rights of a session's principal.
-func (e *Engine) rightsOf(s *session) *authz.Of {
+// permissionsOf returns the permissions of a session's principal.
+func (e *Engine) permissionsOf(s *session) *authz.Of {
 	if e.acl == nil {
 		return nil
 	}
-	e.refreshRights(s.user)
-	return s.user.rights
+	e.refreshPermissions(s.user)
+	return s.user.permissions
 }

@@ -35,21 +35,21 @@ type SetValue struct {
 	Request
 	Path string
 	// Token is the token of the exclusive grant that fences the write. A write with token 0 is
-	// refused while the lock is held or under a lock delay.
+	// rejected while the lock is held or under a lock delay.
 	Token Token
 	// Data is the new value. If it is empty, the value is removed.
 	Data string
-	// Checked makes the engine refuse the write unless the value has this Version. Version 0 means
+	// Checked makes the engine reject the write unless the value has this Version. Version 0 means
 	// that the lock must have no value.
 	Checked bool
 	Version Version
-	// GoesWithGrant clears the value when the grant of Token ends, for whatever reason.
-	GoesWithGrant bool
+	// Ephemeral clears the value when the grant of Token ends, for whatever reason.
+	Ephemeral bool
 }
 
 // ValueSet answers SetValue.
 //
-//lockstep:answer 7
+//lockstep:response 7
 type ValueSet struct {
 	// Version is the version of the new value; 0 if the lock has none now.
 	Version  Version
@@ -105,15 +105,15 @@ func (e *Engine) countValue(l *lock) {
 // lock should learn that, and not what others have written since.
 func (e *Engine) setValue(s *session, c *SetValue) Result {
 	l, _ := e.findLock(c.Path)
-	if refusal := e.mayWrite(c.Path, c.Token); refusal != nil {
-		return refusal
+	if rejection := e.mayWrite(c.Path, c.Token); rejection != nil {
+		return rejection
 	}
-	if e.speaksForAnother(s, l, c) && !e.rightsOf(s).May(authz.Force, c.Path) {
+	if e.speaksForAnother(s, l, c) && !e.permissionsOf(s).May(authz.Force, c.Path) {
 		return e.lacksAt(authz.Force, c.Path)
 	}
 	if c.Checked && c.Version != l.version() {
-		probe.Reached(probe.EngineRefusedAnOldVersion)
-		return e.refuse(ReasonVersion)
+		probe.Reached(probe.EngineRejectedAnOldVersion)
+		return e.reject(ReasonVersion)
 	}
 	if c.Data == "" {
 		if l.version() != 0 {
@@ -123,8 +123,8 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 		}
 		return &ValueSet{Position: e.position()}
 	}
-	if refusal := e.checkValueCapacity(s, l, c); refusal != nil {
-		return refusal
+	if rejection := e.checkValueCapacity(s, l, c); rejection != nil {
+		return rejection
 	}
 	version := e.writeValue(s, c)
 	return &ValueSet{Version: version, Position: e.position()}
@@ -133,7 +133,7 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 // speaksForAnother reports whether a permitted write sets or replaces a value that goes with the grant of another principal. Such a
 // value is the holder's own statement, on which elections and Terraform's locks rely, and every reader knows the token.
 func (e *Engine) speaksForAnother(s *session, l *lock, c *SetValue) bool {
-	if c.Token == 0 || !c.GoesWithGrant && (l.value == nil || l.value.Grant == 0) {
+	if c.Token == 0 || !c.Ephemeral && (l.value == nil || l.value.Grant == 0) {
 		return false
 	}
 	g, _ := l.holders.get(c.Token)
@@ -146,7 +146,7 @@ func (e *Engine) writeValue(s *session, c *SetValue) Version {
 	l := e.lockAt(c.Path)
 	e.lastToken++
 	v := &Value{Data: c.Data, Version: Version(e.lastToken)}
-	if c.GoesWithGrant {
+	if c.Ephemeral {
 		v.Grant = c.Token
 	}
 	e.putValue(l, v, s.user)
@@ -154,24 +154,24 @@ func (e *Engine) writeValue(s *session, c *SetValue) Version {
 	return v.Version
 }
 
-// checkValueCapacity refuses a write that would exceed a limit. l is nil if the lock has no record.
+// checkValueCapacity rejects a write that would exceed a limit. l is nil if the lock has no record.
 func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
-	of := e.rightsOf(s)
+	of := e.permissionsOf(s)
 	more := len(c.Data) - int(l.valueBytes())
 	bytes, locks := s.user.ValueBytes+len(c.Data), s.user.share+shareOf(c.Path)
 	if e.creatorOf(Leftover{Path: c.Path, Kind: LeftoverValue}) == s.user {
 		bytes -= int(l.valueBytes())
 	}
-	if refusal := e.exceeded(of, limitValues, uint64(e.limits.ValueBytes), int(e.valueBytes)+more, bytes); refusal != nil || l != nil {
-		return refusal
+	if rejection := e.exceeded(of, limitValues, uint64(e.limits.ValueBytes), int(e.valueBytes)+more, bytes); rejection != nil || l != nil {
+		return rejection
 	}
-	if refusal := e.exceeded(of, limitLocks, uint64(e.limits.Locks), e.locks.Len()+1, locks); refusal != nil {
-		return refusal
+	if rejection := e.exceeded(of, limitLocks, uint64(e.limits.Locks), e.locks.Len()+1, locks); rejection != nil {
+		return rejection
 	}
 	return e.overNamespaceQuota(lockpath.Namespace(c.Path), func() int { return 1 })
 }
 
-// mayWrite refuses a write that its token, or the lack of one, does not allow.
+// mayWrite rejects a write that its token, or the lack of one, does not allow.
 func (e *Engine) mayWrite(path string, t Token) Result {
 	if t == 0 {
 		// The write counts as an exclusive grant that takes no time. It must not happen during an
@@ -187,15 +187,15 @@ func (e *Engine) mayWrite(path string, t Token) Result {
 	}
 	l, found := e.findLock(path)
 	if !found {
-		return e.refuse(ReasonNotHolder)
+		return e.reject(ReasonNotHolder)
 	}
 	g, found := l.holders.get(t)
 	if !found || !e.stands(g) {
-		probe.Reached(probe.EngineRefusedAWriteOfThePast)
-		return e.refuse(ReasonNotHolder)
+		probe.Reached(probe.EngineRejectedAWriteOfThePast)
+		return e.reject(ReasonNotHolder)
 	}
 	if g.mode != Exclusive {
-		return e.refuse(ReasonNotExclusive)
+		return e.reject(ReasonNotExclusive)
 	}
 	return nil
 }

@@ -2,14 +2,14 @@ package engine
 
 import "fmt"
 
-// check refuses a write that is invalid in any state.
+// check rejects a write that is invalid in any state.
 func (c *SetValue) check() string {
 	switch {
 	case len(c.Data) > MaxValueBytes:
 		return fmt.Sprintf("the value has %d bytes, at most %d are allowed", len(c.Data), MaxValueBytes)
-	case c.GoesWithGrant && c.Token == 0:
+	case c.Ephemeral && c.Token == 0:
 		return "a value that is tied to a grant needs the grant's token"
-	case c.GoesWithGrant && c.Data == "":
+	case c.Ephemeral && c.Data == "":
 		return "an empty value cannot be tied to a grant"
 	case c.Version != 0 && !c.Checked:
 		return "a version is given, but not checked"

@@ -19,7 +19,7 @@ const (
 	maxTreeRecords = 2000
 )
 
-// Poller stands for the callers that try to take a lock again and again, and have been refused since a log time.
+// Poller stands for the callers that try to take a lock again and again, and have been rejected since a log time.
 type Poller struct {
 	LockRequest
 	Since LogTime

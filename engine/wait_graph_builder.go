@@ -162,7 +162,7 @@ func (b *waitGraphBuilder) follow(v *vertex) {
 func (b *waitGraphBuilder) followAt(v *vertex, holder *session, l *lock, m Mode) {
 	w := v.waiter
 	held, own := l.granted.Set(), mode.Set(0)
-	ahead := queue.InTheWay(m) & l.modesAhead(w.key)
+	ahead := queue.Blockers(m) & l.modesAhead(w.key)
 	if holder != nil {
 		held, own = b.e.apart(l, holder, w.owner)
 		if hasAlready(own, m) {
@@ -170,7 +170,7 @@ func (b *waitGraphBuilder) followAt(v *vertex, holder *session, l *lock, m Mode)
 		}
 		ahead = b.e.notKeptOut(l.path, holder, w.owner, ahead)
 	}
-	held &= queue.InTheWay(m)
+	held &= queue.Blockers(m)
 	var mayStay uint32
 	if m == mode.Permit {
 		want := w.wanted(l.path)
@@ -212,7 +212,7 @@ func (b *waitGraphBuilder) waitForQueue(v *vertex, l *lock, m Mode) {
 		}
 		group := b.add(&vertex{kind: vertexQueued, since: never})
 		b.queued[queuedKey{l, before}] = group
-		group.waitFor(arc{end: b.byWaiter[before]}) // it is visible, because a right at a lock covers those below
+		group.waitFor(arc{end: b.byWaiter[before]}) // it is visible, because a permission at a lock covers those below
 		v.waitFor(arc{end: group})
 		v, key = group, before.key
 	}

@@ -187,7 +187,7 @@ func (b *waitGraphBuilder) addOwners() {
 	}
 	for k, token := range b.owned(owners) {
 		for _, v := range b.affordable(b.heldAt[k.path]) {
-			if g, _ := v.grants.lock.holders.get(token); g.mode == v.grants.mode && !v.grants.excepts(g) && inTheWay(g) {
+			if g, _ := v.grants.lock.holders.get(token); g.mode == v.grants.mode && !v.grants.excepts(g) && blockers(g) {
 				v.waitFor(arc{vertices[Outer{g.session, g.owner}], g})
 			}
 		}

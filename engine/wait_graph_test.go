@@ -210,7 +210,7 @@ func TestProp_WaitGraphHasEachVisibleWaiterAndNothingHidden(t *testing.T) {
 			view := wholeView(w.known)
 			requireTrueTrees(t, view, waitGraphOf(view, "/"))
 			for _, path := range propPaths {
-				list := authz.List{Rules: []authz.Rule{{Principal: "*", Path: path, Verbs: authz.Read}}}
+				list := authz.List{Rules: []authz.Rule{{Principal: "*", Path: path, Permissions: authz.Read}}}
 				view.of = list.Of("reader")
 				requireTrueTrees(t, view, waitGraphOf(view, "/"))
 			}
@@ -239,7 +239,7 @@ func requireTrueTrees(t require.TestingT, view *FilteredView, g WaitGraph) {
 			all := view.Explain(r.Waiter.Path, 100)
 			x := all[slices.IndexFunc(all, func(x Explained) bool { return x.Waiter.ID == r.Waiter.ID })]
 			require.Equal(t, x.Waiter, r.Waiter)
-			agrees := slices.ContainsFunc(x.By, func(o InTheWay) bool {
+			agrees := slices.ContainsFunc(x.By, func(o Blocker) bool {
 				return r.Behind != 0 && o.Ahead != nil || r.Behind == 0 && o.Ahead == nil && o.Path == l.Path
 			})
 			// A request that a later entry will grant is listed at its lock, whose holders may block other requests.
@@ -256,7 +256,7 @@ func requireTrueTrees(t require.TestingT, view *FilteredView, g WaitGraph) {
 func blockedAtHiddenParent(view *FilteredView, x *Explained) bool {
 	w, _ := view.view.waiting.Get(x.Waiter.ID)
 	return slices.ContainsFunc(w.requested, func(want LockRequest) bool {
-		below := func(o InTheWay) bool { return o.Mode == 0 && lockpath.Contains(want.Path, o.Path) }
+		below := func(o Blocker) bool { return o.Mode == 0 && lockpath.Contains(want.Path, o.Path) }
 		return !view.Reads(want.Path) && slices.ContainsFunc(x.By, below)
 	})
 }

@@ -36,7 +36,7 @@ func Weight(c Command) int {
 		return c.weight()
 	case *CopyValues:
 		return c.weight()
-	case *SetRoutes, *SetClusters, *GiveRange, *Spread:
+	case *SetRoutes, *SetClusters, *TransferRange, *Spread:
 		return weightOfRules
 	case *SetValue:
 		return weightOf(lockpath.Depth(c.Path)) + len(c.Data)/bytesPerWeight

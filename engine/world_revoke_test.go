@@ -11,8 +11,9 @@ import (
 // aclOne changes the access control list. Most lists leave everything allowed, because little happens
 // under the others.
 func (w *world) aclOne(t *rapid.T) Command {
-	all, some := authz.Rule{Principal: "*", Path: "/", Verbs: authz.Admin}, authz.Rule{Principal: "p", Path: "/a", Verbs: authz.Acquire}
-	lists := [][]authz.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Verbs: authz.Admin}, some}, {some}}
+	all, some := authz.Rule{Principal: "*", Path: "/", Permissions: authz.Admin},
+		authz.Rule{Principal: "p", Path: "/a", Permissions: authz.Acquire}
+	lists := [][]authz.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Permissions: authz.Admin}, some}, {some}}
 	_, version := w.known.ACL()
 	c := &SetACL{Request: w.header(t), Version: version, AllowLockout: pick(t, 4, "sure") > 0}
 	c.List.Rules = lists[pick(t, len(lists), "list")]
@@ -25,7 +26,7 @@ func (w *world) aclOne(t *rapid.T) Command {
 		}
 	}
 	for _, s := range w.sessions() {
-		if w.known.RightsOf(s.client.Principal).Operator() && s.state != SessionExpired {
+		if w.known.PermissionsOf(s.client.Principal).Operator() && s.state != SessionExpired {
 			c.Request = w.goodHeader(s.id)
 			return c
 		}
@@ -78,7 +79,7 @@ func (w *world) converting() (all []Grant) {
 
 func (w *world) seenOne(t *rapid.T) Command {
 	for _, g := range w.grants() {
-		if g.Revocation != 0 && pick(t, 3, "answers") > 0 {
+		if g.Revocation != 0 && pick(t, 3, "responses") > 0 {
 			return &RevocationSeen{Request: w.goodHeader(g.Session), Number: g.Revocation}
 		}
 	}

@@ -280,7 +280,7 @@ var worstCommands = map[string]func(c *loaded) Command{
 	"expire old":                 func(c *loaded) Command { return &ExpireSession{Term: 1, Session: worstOld + 1} },
 	"expire a session with many": func(c *loaded) Command { return &ExpireSession{Term: 1, Session: worstMany + 1} },
 	"end":                        func(c *loaded) Command { return &EndSession{Request: c.header(worstMany)} },
-	"silent":                     func(c *loaded) Command { return &Silent{Term: 1, Session: worstMany + 1, Observed: time.Second} },
+	"unresponsive":               func(c *loaded) Command { return &Unresponsive{Term: 1, Session: worstMany + 1, Observed: time.Second} },
 	"alive":                      func(c *loaded) Command { return &Alive{Term: 1, Session: worstMany + 1} },
 	"raise cluster version":      func(*loaded) Command { return &RaiseClusterVersion{Term: 1, Version: MaxClusterVersion} },
 	"open": func(c *loaded) Command {
@@ -313,14 +313,14 @@ var worstReads = map[string]func(c *loaded){
 	},
 	"old's grants": func(c *loaded) { c.e.SessionGrants(worstOld + 1) },
 	"sessions that a stranger sees": func(c *loaded) {
-		list := authz.List{Rules: []authz.Rule{{Principal: "stranger", Path: "/elsewhere", Verbs: authz.Read}}}
+		list := authz.List{Rules: []authz.Rule{{Principal: "stranger", Path: "/elsewhere", Permissions: authz.Read}}}
 		filtered := FilteredView{view: c.e.View(), principal: "stranger", of: list.Of("stranger")}
 		require.Empty(c.tb, slices.Collect(filtered.Sessions(0)))
 	},
 	"digest": func(c *loaded) { c.e.Digest() },
 }
 
-// enter applies an entry with one command, which may be refused.
+// enter applies an entry with one command, which may be rejected.
 func (c *loaded) enter(cmd Command) Outcome {
 	return c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: c.now, Commands: []Command{cmd}}})
 }

@@ -82,7 +82,7 @@ func (e *Engine) yields(to seniority, o blocker) bool {
 }
 
 // prevails reports whether an owner may make a younger one of another session give way at a lock. Between
-// principals, only the right to take locks away allows that. Otherwise the owner that keeps any lock forever
+// principals, only the permission to take locks away allows that. Otherwise the owner that keeps any lock forever
 // would become older than all others, and could take everything from them.
 func (e *Engine) prevails(elder, younger SessionID, path string) bool {
 	if elder == younger {
@@ -94,7 +94,7 @@ func (e *Engine) prevails(elder, younger SessionID, path string) bool {
 		return false // the grant was left behind: without an owner, it is in no deadlock
 	}
 	other, _ := e.sessions.Get(younger)
-	return s.client.Principal == other.client.Principal || e.rightsOf(s).May(authz.Force, path)
+	return s.client.Principal == other.client.Principal || e.permissionsOf(s).May(authz.Force, path)
 }
 
 // lacks reports whether the lock would have too few permits for a request after all pending

@@ -16,8 +16,8 @@ import (
 // caller's IP address, with or without a port. A caller of that peer ends when the password is revoked, expires, or may no longer
 // be used from the address.
 //
-// Success takes about a microsecond. Before a node refuses a password, it catches up with the leader, for less than two seconds.
-// The error is the cause of ctx or a *serve.ProblemError: CODE_NOT_PERMITTED for a refusal, and CODE_NO_LEADER or CODE_STOPPING
+// Success takes about a microsecond. Before a node rejects a password, it catches up with the leader, for less than two seconds.
+// The error is the cause of ctx or a *serve.ProblemError: CODE_NOT_PERMITTED for a rejection, and CODE_NO_LEADER or CODE_STOPPING
 // if the node cannot know. It never contains the password or a wrong user.
 func (n *Node) Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error) {
 	if n.Healthy() != nil {
@@ -36,8 +36,8 @@ func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
 	return n.server.Admit(peer)
 }
 
-// Watch serves one watch of a caller from Admit. It checks the request's fields and the caller's rights and quota as on a watch
-// stream, and calls send with one frame at a time. It returns nil after the frame that ends the watch, which may be a refusal.
+// Watch serves one watch of a caller from Admit. It checks the request's fields and the caller's permissions and quota as on a watch
+// stream, and calls send with one frame at a time. It returns nil after the frame that ends the watch, which may be a rejection.
 // The error comes from send, is the cause of ctx, wraps serve.ErrEnded, or says that this node is not a member. Any number of
 // goroutines may call Watch for one caller.
 func (n *Node) Watch(ctx context.Context, caller *serve.Caller, start *lockstepv1.StartWatch, send watch.Send) error {

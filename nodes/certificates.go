@@ -24,7 +24,7 @@ func (n *Node) CertificatesRevoked() { go n.peers.DropRevoked() }
 func (n *Node) outsider(peer transport.Peer, why string) {
 	if n.deps.Audit != nil {
 		n.deps.Audit.Note(audit.Record{
-			Action: audit.ConnectionRefused, Principal: peer.Principal, Host: peer.Address, Reason: why,
+			Action: audit.ConnectionRejected, Principal: peer.Principal, Host: peer.Address, Reason: why,
 			Address: peer.Address, Credential: peer.Serial,
 		})
 	}

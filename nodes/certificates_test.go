@@ -29,10 +29,10 @@ func TestCertificateOfANodeIsRevoked(t *testing.T) {
 			}}})
 		}
 		sleep(c, 2*time.Second)
-		refused := revoke(c.Clocks().Wall(), false).GetRefusal()
-		require.Equal(t, lockstepv1.Reason_REASON_LOCKOUT, refused.GetReason(), "%v", refused)
-		require.Contains(t, refused.GetDetail(), node+" uses a certificate that this revokes")
-		require.Contains(t, revoke(c.Clocks().Wall().Add(time.Hour), false).GetRefusal().GetDetail(), "could not return before")
+		rejected := revoke(c.Clocks().Wall(), false).GetRejection()
+		require.Equal(t, lockstepv1.Reason_REASON_LOCKOUT, rejected.GetReason(), "%v", rejected)
+		require.Contains(t, rejected.GetDetail(), node+" uses a certificate that this revokes")
+		require.Contains(t, revoke(c.Clocks().Wall().Add(time.Hour), false).GetRejection().GetDetail(), "could not return before")
 
 		thief := steal(t, c, node)
 		c.Certify(node, "second")
@@ -42,9 +42,9 @@ func TestCertificateOfANodeIsRevoked(t *testing.T) {
 		assert.NoError(t, c.Node(node).Ready(), "it uses its new certificate")
 		for _, name := range c.Names() {
 			if name != node {
-				answer := thief.says(thief.dial(name), name, transport.PurposeHeartbeat,
+				response := thief.says(thief.dial(name), name, transport.PurposeHeartbeat,
 					&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: thief.claim(name)})
-				assert.Contains(t, answer.GetProblem().GetDetail(), "are revoked", name)
+				assert.Contains(t, response.GetProblem().GetDetail(), "are revoked", name)
 			}
 		}
 

@@ -50,7 +50,7 @@ func (n *Node) checkMembersSupport(v engine.ClusterVersion) error {
 	defer cancel()
 	for _, node := range namesOf(n.Members(), n.cfg.Node) {
 		var reply *lockstepv1.AbilitiesReply
-		if n.answers(node) {
+		if n.responds(node) {
 			reply = n.abilitiesOf(ctx, node)
 		}
 		if reply == nil {
@@ -68,7 +68,7 @@ func (n *Node) clusterVersion() (v engine.ClusterVersion) {
 	return v
 }
 
-// ignored is the completion of a command whose answer does not matter.
+// ignored is the completion of a command whose response does not matter.
 type ignored struct{}
 
 // Decided implements propose.Completion.

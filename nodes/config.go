@@ -56,8 +56,8 @@ type Config struct {
 	// Watches bounds the watches, and the history from which they can resume.
 	Watches watch.Config
 
-	// Operators are the principals that may change members, policies and rights, and take locks away,
-	// while the cluster has no rights. A "*" at the end of a name stands for any further characters.
+	// Operators are the principals that may change members, policies and permissions, and take locks away,
+	// while the cluster has no permissions. A "*" at the end of a name stands for any further characters.
 	// None means nobody. DefaultConfig has "*", but lockstepd has no default.
 	Operators []string
 
@@ -83,29 +83,29 @@ func DefaultConfig() Config {
 // Validate reports which fields are invalid, and why.
 func (c Config) Validate() error {
 	var problems []error
-	refuse := func(bad bool, format string, args ...any) {
+	reject := func(bad bool, format string, args ...any) {
 		if bad {
 			problems = append(problems, fmt.Errorf("nodes: "+format, args...))
 		}
 	}
-	refuse(c.Listen == "", "Listen is empty")
-	refuse(len(c.Node) > engine.MaxNodeBytes, "Node has %d bytes, more than %d", len(c.Node), engine.MaxNodeBytes)
+	reject(c.Listen == "", "Listen is empty")
+	reject(len(c.Node) > engine.MaxNodeBytes, "Node has %d bytes, more than %d", len(c.Node), engine.MaxNodeBytes)
 	if c.Federation != "" {
 		err := cmp.Or(routes.ValidateName("federation", c.Federation), routes.ValidateName("cluster", c.Cluster))
-		refuse(err != nil, "%v", err)
+		reject(err != nil, "%v", err)
 	}
-	refuse(c.FirstToken > engine.FirstToken(engine.MaxEpoch), "FirstToken %d is too high", c.FirstToken)
-	refuse(c.StopTimeout <= 0, "StopTimeout %v is not positive", c.StopTimeout)
+	reject(c.FirstToken > engine.FirstToken(engine.MaxEpoch), "FirstToken %d is too high", c.FirstToken)
+	reject(c.StopTimeout <= 0, "StopTimeout %v is not positive", c.StopTimeout)
 	if address, member := c.Members[c.Node]; len(c.Members) > 0 {
-		refuse(!member, "Members does not include this node, %q", c.Node)
-		refuse(member && address != c.Address, "Members say that %q is at %q, Address says %q", c.Node, address, c.Address)
+		reject(!member, "Members does not include this node, %q", c.Node)
+		reject(member && address != c.Address, "Members say that %q is at %q, Address says %q", c.Node, address, c.Address)
 	}
 	for _, node := range slices.Sorted(maps.Keys(c.Members)) {
 		problems = append(problems, raftwire.CheckAddress(c.Members[node]))
 	}
-	refuse(c.Rounds.Linger < 0, "Rounds.Linger %v is negative", c.Rounds.Linger)
-	refuse(c.Rounds.RetryInterval <= 0, "Rounds.RetryInterval %v is not positive", c.Rounds.RetryInterval)
-	refuse(c.Rounds.Timeout < c.Rounds.RetryInterval,
+	reject(c.Rounds.Linger < 0, "Rounds.Linger %v is negative", c.Rounds.Linger)
+	reject(c.Rounds.RetryInterval <= 0, "Rounds.RetryInterval %v is not positive", c.Rounds.RetryInterval)
+	reject(c.Rounds.Timeout < c.Rounds.RetryInterval,
 		"Rounds.Timeout %v is below Rounds.RetryInterval %v", c.Rounds.Timeout, c.Rounds.RetryInterval)
 	return errors.Join(append(problems,
 		c.peers().Validate(), c.Config.Validate(), c.Batches.Validate(), c.Watches.Validate(), c.engine().Validate())...)

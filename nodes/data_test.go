@@ -49,7 +49,7 @@ func TestDataOfEveryFormat(t *testing.T) {
 }
 
 // The log of a pre-release build must not be replayed under today's rules.
-func TestObsoleteDataIsRefused(t *testing.T) {
+func TestObsoleteDataIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, unpack("testdata/obsolete.tar.gz", dir))
 	cfg := disk.DefaultConfig()

@@ -7,14 +7,14 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// answers answers the requests of other nodes.
-type answers struct {
+// responder answers the requests of other nodes.
+type responder struct {
 	*serve.Server
 	node *Node
 }
 
 // View implements peerrpc.Answers.
-func (a answers) View() *lockstepv1.ViewReply {
+func (a responder) View() *lockstepv1.ViewReply {
 	raft := a.node.raft.Load() // it is set after the detector
 	if raft == nil {
 		return nil
@@ -32,7 +32,7 @@ func (n *Node) detectorOf(raft *raftwire.Raft) *detector.Detector {
 	})
 }
 
-// askForView calls reply at most once with the view of another node, and with nil if there is no answer.
+// askForView calls reply at most once with the view of another node, and with nil if there is no response.
 func (n *Node) askForView(node string, reply func(*lockstepv1.ViewReply)) {
 	view := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_View{View: &lockstepv1.ViewRequest{}}}
 	n.asker.Ask(node, view, func(r *lockstepv1.PeerReply) { reply(r.GetView()) })

@@ -31,7 +31,7 @@ var (
 	ErrInPlace = errors.New("nodes: this member runs on its own disk")
 	// ErrNoQuorum means that too few other voters answer to continue without the member's vote.
 	ErrNoQuorum = errors.New("nodes: the cluster would lose its quorum")
-	// ErrFewVoters is returned by MayStop together with ErrNoQuorum if waiting cannot change the answer.
+	// ErrFewVoters is returned by MayStop together with ErrNoQuorum if waiting cannot change the response.
 	ErrFewVoters = errors.New("a cluster with fewer than three voters cannot spare one")
 	// ErrChanging means that another change has to end first.
 	ErrChanging = errors.New("nodes: the members change one at a time")

@@ -139,8 +139,8 @@ func TestSlowDisks(t *testing.T) {
 				for range 10 {
 					began := mono.Now()
 					cluster.Await("an answer through the first leader", func() bool {
-						answer, _ := nodestest.NewCaller(t, cluster.Connect(network, old)).Call(open())
-						return answer.GetSessionOpened() != nil
+						response, _ := nodestest.NewCaller(t, cluster.Connect(network, old)).Call(open())
+						return response.GetSessionOpened() != nil
 					})
 					if c.resigns {
 						assert.Less(t, mono.Since(began), 2*time.Second)

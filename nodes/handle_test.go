@@ -56,9 +56,9 @@ func admit(t *testing.T, c *nodestest.Cluster, node, principal string) handled {
 
 func (h handled) must(request *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	h.t.Helper()
-	answer, err := serve.Handle(h.t.Context(), h.Caller, request)
+	response, err := serve.Handle(h.t.Context(), h.Caller, request)
 	require.NoError(h.t, err)
-	return answer
+	return response
 }
 
 // code returns the code of a request's problem, or 0 if it is answered.
@@ -88,20 +88,20 @@ func used(c *nodestest.Cluster, node string, k fairshare.Kind) int64 {
 	return c.Node(node).Stats().Peers.Used[k].Used
 }
 
-func TestHandleChecksRightsAndRecordsRefusals(t *testing.T) {
+func TestHandleChecksPermissionsAndRecordsRejections(t *testing.T) {
 	notes := new(nodestest.Notes)
 	atLeaderAndFollower(t, nodestest.Config{Audit: notes}, func(t *testing.T, c *nodestest.Cluster, node string) {
 		_, victim := governed(t, c)
 		victim.acquire("/victim/1")
 		h := admit(t, c, node, "stranger")
 		session := h.open()
-		notes.Take(audit.Refused)
+		notes.Take(audit.Rejected)
 		assert.NotNil(t, h.must(acquire(session, 1, "/mine/1", 0)).GetGranted())
 		assert.True(t, forbidden(h.must(acquire(session, 2, "/victim/2", 0))))
 		assert.True(t, forbidden(h.must(listLocks(nil, "/victim", "", 0))))
 		assert.True(t, forbidden(admit(t, c, node, "nobody").must(open())))
 		var noted []string
-		for _, r := range notes.Take(audit.Refused) {
+		for _, r := range notes.Take(audit.Rejected) {
 			noted = append(noted, r.Principal+" "+r.Path)
 			assert.True(t, r.Host == "door:1" || r.Relay == node, "%+v", r)
 		}
@@ -111,7 +111,7 @@ func TestHandleChecksRightsAndRecordsRefusals(t *testing.T) {
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, h.code(acquire(victim.session, 9, "/victim/2", 0)))
 		other := admit(t, c, node, "stranger")
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, other.code(acquire(session, 3, "/mine/2", 0)), "callers share no sessions")
-		assert.NotNil(t, other.must(bindSession(session, []byte("not the secret, but as long"))).GetRefusal())
+		assert.NotNil(t, other.must(bindSession(session, []byte("not the secret, but as long"))).GetRejection())
 	})
 }
 
@@ -178,7 +178,7 @@ func TestWatchWithoutAStreamIsChecked(t *testing.T) {
 	})
 }
 
-func TestHandleRefusesInvalidRequests(t *testing.T) {
+func TestHandleRejectsInvalidRequests(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
 		h := admit(t, c, node, "someone")
 		for name, request := range map[string]*lockstepv1.ClientFrame{
@@ -187,8 +187,8 @@ func TestHandleRefusesInvalidRequests(t *testing.T) {
 		} {
 			assert.Equal(t, lockstepv1.Code_CODE_INVALID, h.code(request), name)
 		}
-		refusal := h.must(acquire(h.open(), 1, "no path", 0)).GetRefusal()
-		assert.Equal(t, lockstepv1.Reason_REASON_INVALID, refusal.GetReason())
+		rejection := h.must(acquire(h.open(), 1, "no path", 0)).GetRejection()
+		assert.Equal(t, lockstepv1.Reason_REASON_INVALID, rejection.GetReason())
 	})
 }
 
@@ -196,12 +196,12 @@ func TestHandleKeepsQuotasAndPacesLargeRequests(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
 		governed(t, c)
 		h, began := admit(t, c, node, "stranger"), c.Clocks().Mono.Now()
-		answered := 0
+		responded := 0
 		for h.code(listLocks(nil, "/", "", 0)) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
-			answered++
-			require.Less(t, answered, 2000)
+			responded++
+			require.Less(t, responded, 2000)
 		}
-		assert.GreaterOrEqual(t, answered, 1000)
+		assert.GreaterOrEqual(t, responded, 1000)
 		for range 4 {
 			h.code(listLocks(nil, strings.Repeat("x", 1000<<10), "", 0))
 		}
@@ -261,12 +261,12 @@ func TestCallerWithoutAStreamLearnsOfItsGrant(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		holder.release(grant)
 		synctest.Wait()
-		assert.Positive(t, used(c, node, fairshare.Answers), "unread events are charged")
+		assert.Positive(t, used(c, node, fairshare.Responses), "unread events are charged")
 		events, err := h.Next(t.Context())
 		require.NoError(t, err)
 		assert.Equal(t, lockstepv1.EventKind_EVENT_KIND_GRANTED, events.GetSessionEvents().GetEvents()[0].GetKind())
 		assert.Equal(t, queued.GetWaiter(), events.GetSessionEvents().GetEvents()[0].GetWaiter())
-		assert.Zero(t, used(c, node, fairshare.Answers))
+		assert.Zero(t, used(c, node, fairshare.Responses))
 	})
 }
 
@@ -324,13 +324,13 @@ func TestHandleAnswersManyGoroutinesAndLeavesNothing(t *testing.T) {
 func TestCallersAreBoundedAndRevokedLikeConnections(t *testing.T) {
 	few := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Shares[fairshare.Connections] = 2 }}
 	atLeaderAndFollower(t, few, func(t *testing.T, c *nodestest.Cluster, node string) {
-		refused := func(peer transport.Peer) lockstepv1.Code {
+		rejected := func(peer transport.Peer) lockstepv1.Code {
 			_, err := c.Node(node).Admit(peer)
 			return codeOf(t, err)
 		}
 		ops := newGuest(t, c, "ops", c.Leader())
-		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, refused(transport.Peer{}))
-		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, refused(transport.Peer{Principal: "node/n1", Node: "n1"}))
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, rejected(transport.Peer{}))
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, rejected(transport.Peer{Principal: "node/n1", Node: "n1"}))
 		thief := transport.Peer{Principal: "thief", Serial: "ab"}
 		caller, err := c.Node(node).Admit(thief)
 		require.NoError(t, err)
@@ -341,8 +341,8 @@ func TestCallersAreBoundedAndRevokedLikeConnections(t *testing.T) {
 		require.ErrorIs(t, err, serve.ErrEnded)
 		assert.ErrorContains(t, err, "is revoked")
 		synctest.Wait()
-		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, refused(thief))
-		for n := 0; refused(transport.Peer{Principal: "many"}) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED; n++ {
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, rejected(thief))
+		for n := 0; rejected(transport.Peer{Principal: "many"}) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED; n++ {
 			require.Less(t, n, 2)
 		}
 	})
@@ -376,9 +376,9 @@ func TestCallerGetsABackupOnlyAsAnOperator(t *testing.T) {
 		_, err := admit(t, c, node, "stranger").Backup(&file, func() {})
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, codeOf(t, err))
 		assert.Zero(t, file.Len())
-		refused := notes.Take(audit.Refused)
-		require.Len(t, refused, 1)
-		assert.Equal(t, "stranger door:1", refused[0].Principal+" "+refused[0].Host)
+		rejected := notes.Take(audit.Rejected)
+		require.Len(t, rejected, 1)
+		assert.Equal(t, "stranger door:1", rejected[0].Principal+" "+rejected[0].Host)
 
 		_, err = admit(t, c, node, "ops").Backup(&file, func() {})
 		require.NoError(t, err)

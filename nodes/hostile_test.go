@@ -25,7 +25,7 @@ import (
 )
 
 // greed is something that a client can make a node hold. take takes one more of it and returns nil, or the reason
-// for the refusal. Each call may use a connection and streams of its own.
+// for the rejection. Each call may use a connection and streams of its own.
 type greed struct {
 	tune func(cfg *nodes.Config)
 	most int
@@ -33,7 +33,7 @@ type greed struct {
 	take func(g *guest, n int) *lockstepv1.Problem
 }
 
-// welcomed opens a stream on a new connection and returns why it is refused, or nil.
+// welcomed opens a stream on a new connection and returns why it is rejected, or nil.
 func welcomed(g *guest, conn transport.Conn) *lockstepv1.Problem {
 	g.t.Helper()
 	_, frames := nodestest.OpenStream(g.t, conn, transport.PurposeOps)
@@ -42,28 +42,28 @@ func welcomed(g *guest, conn transport.Conn) *lockstepv1.Problem {
 	return welcome.GetProblem()
 }
 
-// refusal requests something on a stream of its own and returns why it is refused, or nil.
-func (g *guest) refusal(node string, f *lockstepv1.ClientFrame) *lockstepv1.Problem {
+// rejection requests something on a stream of its own and returns why it is rejected, or nil.
+func (g *guest) rejection(node string, f *lockstepv1.ClientFrame) *lockstepv1.Problem {
 	g.t.Helper()
 	return nodestest.NewCaller(g.t, g.c.Connect(g.network, node)).Must(f).GetProblem()
 }
 
-// together lets the hostile client request something many times at once, and others once. It returns the first refusal.
-func together(g *guest, times int, f *lockstepv1.ClientFrame) (refused *lockstepv1.Problem) {
+// together lets the hostile client request something many times at once, and others once. It returns the first rejection.
+func together(g *guest, times int, f *lockstepv1.ClientFrame) (rejected *lockstepv1.Problem) {
 	g.t.Helper()
 	if g.name != "hostile" {
 		times = 1
 	}
-	var answers []<-chan *lockstepv1.NodeFrame
+	var responses []<-chan *lockstepv1.NodeFrame
 	for range times {
-		answer, err := g.ops.Send(proto.CloneOf(f))
+		response, err := g.ops.Send(proto.CloneOf(f))
 		require.NoError(g.t, err)
-		answers = append(answers, answer)
+		responses = append(responses, response)
 	}
-	for _, answer := range answers {
-		refused = cmp.Or(refused, (<-answer).GetProblem())
+	for _, response := range responses {
+		rejected = cmp.Or(rejected, (<-response).GetProblem())
 	}
-	return refused
+	return rejected
 }
 
 var greeds = map[string]greed{
@@ -90,7 +90,7 @@ var greeds = map[string]greed{
 	"relays of a follower": {
 		func(cfg *nodes.Config) { cfg.Shares[fairshare.Relays] = 20 }, 20, "limit of streams relayed to the leader on this node",
 		func(g *guest, _ int) *lockstepv1.Problem {
-			return g.refusal(g.c.Followers()[0], listLocks(nil, "/", "", 0))
+			return g.rejection(g.c.Followers()[0], listLocks(nil, "/", "", 0))
 		},
 	},
 	"sessions bound on connections": {
@@ -104,7 +104,7 @@ var greeds = map[string]greed{
 		func(g *guest, _ int) *lockstepv1.Problem {
 			stream, frames := nodestest.OpenStream(g.t, g.conn, transport.PurposeOps)
 			require.NoError(g.t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
-			// A node that refuses the request reads no more of it, so this write may never end.
+			// A node that rejects the request reads no more of it, so this write may never end.
 			go func() { _, _ = stream.Write(transport.AppendFrame(nil, make([]byte, 250<<10))[:200<<10]) }()
 			require.NoError(g.t, stream.SetReadDeadline(g.c.Clocks().Mono.Now().Add(time.Second)))
 			f := new(lockstepv1.NodeFrame)
@@ -129,10 +129,10 @@ var greeds = map[string]greed{
 		func(cfg *nodes.Config) { cfg.Limits.Sessions = 32 }, 21, "sessions of one principal",
 		func(g *guest, n int) *lockstepv1.Problem {
 			f := g.ops.Must(openSession(fmt.Appendf(nil, "a secret with at least 16 bytes %s %d", g.name, n)))
-			if f.GetRefusal() == nil {
+			if f.GetRejection() == nil {
 				return nil
 			}
-			return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: f.GetRefusal().GetDetail()}
+			return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: f.GetRejection().GetDetail()}
 		},
 	},
 	"locks": {
@@ -141,10 +141,10 @@ var greeds = map[string]greed{
 			request := g.acquireFrame(fmt.Sprintf("/mine/%s/%d", g.name, n), 0, 0)
 			request.GetAcquire().Header.AcknowledgedThrough = g.sequence - 1
 			f := g.ops.Must(request)
-			if f.GetRefusal() == nil {
+			if f.GetRejection() == nil {
 				return nil
 			}
-			return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: f.GetRefusal().GetDetail()}
+			return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: f.GetRejection().GetDetail()}
 		},
 	},
 }
@@ -160,15 +160,15 @@ func TestHostileClientLeavesRoomForOthers(t *testing.T) {
 				require.NotNil(t, done.GetDone(), "%v", done)
 				hostile, other := newGuest(t, c, "hostile", c.Leader()), newGuest(t, c, "other", c.Leader())
 
-				var refused *lockstepv1.Problem
+				var rejected *lockstepv1.Problem
 				taken := 0
-				for ; refused == nil; taken++ {
+				for ; rejected == nil; taken++ {
 					require.LessOrEqual(t, taken, row.most, "it can take forever")
-					refused = row.take(hostile, taken)
+					rejected = row.take(hostile, taken)
 				}
 				assert.Greater(t, taken, row.most/2, "honest clients need more")
-				assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, refused.GetCode())
-				assert.Contains(t, refused.GetDetail(), row.says)
+				assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, rejected.GetCode())
+				assert.Contains(t, rejected.GetDetail(), row.says)
 				assert.Nil(t, row.take(other, 0))
 				assert.Nil(t, row.take(ops, 0))
 			})
@@ -201,7 +201,7 @@ func (s *slow) count(change int) (most int) {
 	return s.most
 }
 
-// A client that leaves, or wants an answer at once, still counts until all nodes have finished its search.
+// A client that leaves, or wants a response at once, still counts until all nodes have finished its search.
 func TestSearchesOfClientsThatDoNotWaitAreBounded(t *testing.T) {
 	log := new(slow)
 	inCluster(t, nodestest.Config{Audit: log}, func(t *testing.T, c *nodestest.Cluster) {
@@ -274,13 +274,13 @@ func TestHostileClientDoesNotDelayOthers(t *testing.T) {
 			for range times {
 				go func() {
 					for {
-						answer, err := caller.Call(proto.CloneOf(f))
+						response, err := caller.Call(proto.CloneOf(f))
 						select {
 						case <-stopped:
 							return
 						default:
 						}
-						if err != nil || answer.GetProblem() != nil {
+						if err != nil || response.GetProblem() != nil {
 							return // the loop would take no time
 						}
 					}

@@ -17,8 +17,8 @@ import (
 func holdsStill(t *testing.T, g *guest, path string, token uint64) {
 	t.Helper()
 	other := newGuest(t, g.c, "somebody else", g.c.Leader())
-	refused := other.ops.Must(other.acquireFrame(path, 0, 0))
-	require.NotNil(t, refused.GetRefusal(), "%v", refused)
+	rejected := other.ops.Must(other.acquireFrame(path, 0, 0))
+	require.NotNil(t, rejected.GetRejection(), "%v", rejected)
 	require.Greater(t, other.acquire("/free").GetToken(), token)
 }
 
@@ -135,7 +135,7 @@ func TestCrashesDuringTheFormation(t *testing.T) {
 	}
 }
 
-func TestWipedDisksAreRefused(t *testing.T) {
+func TestWipedDisksAreRejected(t *testing.T) {
 	for wiped := 1; wiped <= 2; wiped++ {
 		t.Run(fmt.Sprint(wiped, " of 3"), func(t *testing.T) {
 			inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
@@ -249,7 +249,7 @@ func TestOldCopiesStayOutHoweverOftenTheyAreStarted(t *testing.T) {
 }
 
 // A node that has just been added does not know the addresses of the others yet.
-func TestNewMemberRefusesASecondProcessOnACopyOfADisk(t *testing.T) {
+func TestNewMemberRejectsASecondProcessOnACopyOfADisk(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		leader := c.Node(c.Leader())
 		original := c.Followers()[0]
@@ -267,7 +267,7 @@ func TestNewMemberRefusesASecondProcessOnACopyOfADisk(t *testing.T) {
 }
 
 // A node that temporarily cannot reach the original must not accept the copy instead, because the
-// original would then be refused for good.
+// original would then be rejected for good.
 func TestCopyOfADiskDoesNotTakeThePlaceOfANodeThatIsCutOff(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, original := c.Leader(), c.Followers()[0]
@@ -299,7 +299,7 @@ func TestCopyOfADiskDoesNotTakeThePlaceOfANodeWhoseConnectionsBreak(t *testing.T
 	})
 }
 
-func TestSecondProcessOnACopyOfADiskIsRefused(t *testing.T) {
+func TestSecondProcessOnACopyOfADiskIsRejected(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newGuest(t, c, "holder", c.Leader())
 		token := g.acquire("/held").GetToken()

@@ -40,9 +40,9 @@ func deleteKey(path string, token uint64) *lockstepv1.KeyChange {
 // change returns the state of the first key after a request that must succeed.
 func (h handled) change(f *lockstepv1.ClientFrame) *lockstepv1.KeyState {
 	h.t.Helper()
-	answer := h.must(f)
-	require.True(h.t, answer.GetKeys().GetChanged(), "%v", answer)
-	return answer.GetKeys().GetKeys()[0]
+	response := h.must(f)
+	require.True(h.t, response.GetKeys().GetChanged(), "%v", response)
+	return response.GetKeys().GetKeys()[0]
 }
 
 // key returns the state of a key.
@@ -68,8 +68,8 @@ func TestLeaderWithoutQuorumSaysNothingOfKeys(t *testing.T) {
 		} {
 			h := admit(t, c, old, "p")
 			all.Go(func() {
-				answer, err := serve.Handle(t.Context(), h.Caller, keysFrame(i, k))
-				assert.Error(t, err, "%v is answered with %v", k, answer)
+				response, err := serve.Handle(t.Context(), h.Caller, keysFrame(i, k))
+				assert.Error(t, err, "%v is answered with %v", k, response)
 			})
 		}
 		all.Wait()
@@ -85,9 +85,9 @@ func TestLeaderWithoutQuorumSaysNothingOfKeys(t *testing.T) {
 		})
 		soon, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		answer, err := serve.Handle(soon, admit(t, c, old, "p").Caller, keysFrame("last", putKey("/k", ""), putKey("/m", "")))
+		response, err := serve.Handle(soon, admit(t, c, old, "p").Caller, keysFrame("last", putKey("/k", ""), putKey("/m", "")))
 		require.NoError(t, err)
-		assert.True(t, answer.GetKeys().GetChanged())
+		assert.True(t, response.GetKeys().GetChanged())
 	})
 }
 
@@ -95,18 +95,18 @@ func TestOneOfManyAttemptsAtAKeyReachesTheLog(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{Latency: 5 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster, node string) {
 		awaitMaxClusterVersion(c)
 		var all sync.WaitGroup
-		var answers [16]*lockstepv1.Keys
-		for i := range answers {
+		var responses [16]*lockstepv1.Keys
+		for i := range responses {
 			h := admit(t, c, node, fmt.Sprint("p", i))
-			all.Go(func() { answers[i] = h.must(keysFrame(i, putKey("/k", h.Principal()))).GetKeys() })
+			all.Go(func() { responses[i] = h.must(keysFrame(i, putKey("/k", h.Principal()))).GetKeys() })
 		}
 		all.Wait()
 		var charged []engine.Usage
 		c.Node(c.Leader()).Replica().Read(func(e *engine.Engine) { charged = e.Usages() })
 		require.Len(t, charged, 1, "each command in the log leaves a receipt")
-		for i, answer := range answers {
-			assert.Equal(t, charged[0].Principal == fmt.Sprint("p", i), answer.GetChanged())
-			assert.Equal(t, charged[0].Principal, string(answer.GetKeys()[0].GetData()))
+		for i, response := range responses {
+			assert.Equal(t, charged[0].Principal == fmt.Sprint("p", i), response.GetChanged())
+			assert.Equal(t, charged[0].Principal, string(response.GetKeys()[0].GetData()))
 		}
 	})
 }
@@ -135,7 +135,7 @@ func TestNobodyTouchesTheReceiptsOfAnotherPrincipal(t *testing.T) {
 		other.change(keysFrame(known, putKey("/a", "")))
 		other.change(keysFrame("q"+known, putKey("/b", "")))
 		for _, secret := range []string{known, serve.ScopedPrefix + "\x00pq\x00" + known} {
-			assert.NotNil(t, other.must(leaseFrame("/a", []byte(secret))).GetRefusal())
+			assert.NotNil(t, other.must(leaseFrame("/a", []byte(secret))).GetRejection())
 		}
 		assert.True(t, admit(t, c, node, "pq").change(keysFrame(known, putKey("/k", ""))).GetCreated())
 		assert.False(t, other.must(keysFrame(known, putKey("/k", ""))).GetKeys().GetKeys()[0].GetCreated())
@@ -154,7 +154,7 @@ func TestLargestChangeOfKeysGetsThrough(t *testing.T) {
 		h := admit(t, c, node, "p")
 		assert.Len(t, h.change(keysFrame(1, keys...)).GetData(), engine.MaxValueBytes)
 		for _, wrong := range [][]*lockstepv1.KeyChange{nil, {nil}, {{Path: "/k", Action: 257}}, append(keys, putKey("/k", ""))} {
-			assert.Equal(t, lockstepv1.Reason_REASON_INVALID, h.must(keysFrame(2, wrong...)).GetRefusal().GetReason())
+			assert.Equal(t, lockstepv1.Reason_REASON_INVALID, h.must(keysFrame(2, wrong...)).GetRejection().GetReason())
 		}
 	})
 }

@@ -91,7 +91,7 @@ func (n *Node) Replace(ctx context.Context, node string) error {
 		if err != nil {
 			return err
 		}
-		switch runs := n.answers(node); {
+		switch runs := n.responds(node); {
 		case !m.Voter && (m.Disk == "" || m.Joining && runs):
 			return nil // the new disk has not been seen yet, or is catching up
 		case runs:
@@ -151,7 +151,7 @@ func (n *Node) SetAddress(ctx context.Context, node, address string, force bool)
 		if err != nil || m.Address == address {
 			return err
 		}
-		if n.answers(node) && n.peers.RunsAt(ctx, node, address) {
+		if n.responds(node) && n.peers.RunsAt(ctx, node, address) {
 			return fmt.Errorf("%w: at %s and at %s; stop the process whose data directory is the copy, and delete that directory",
 				ErrDuplicateNode, m.Address, address)
 		}
@@ -200,7 +200,7 @@ func (n *Node) HandOver(ctx context.Context, from, to string) error {
 				return err
 			case !m.Voter:
 				return fmt.Errorf("%w: %s, so it cannot lead; run `lockstep members promote %s` first", ErrNoVote, to, to)
-			case !n.answers(to):
+			case !n.responds(to):
 				return fmt.Errorf("%w: %s; start it, or choose another node", ErrUnresponsive, to)
 			}
 		}
@@ -276,21 +276,21 @@ func (n *Node) connected(node string) bool {
 	return node == n.cfg.Node || n.peers.Stats().Connected[node]
 }
 
-// answerTimeout is how long a node may take to prove that it runs.
-const answerTimeout = time.Second
+// responseTimeout is how long a node may take to prove that it runs.
+const responseTimeout = time.Second
 
-// answers asks a node whether it runs.
-func (n *Node) answers(node string) bool { return n.answering(node)[node] }
+// responds asks a node whether it runs.
+func (n *Node) responds(node string) bool { return n.responsive(node)[node] }
 
-// answering asks nodes whether they run, all at the same time. An open connection is not a proof, because
+// responsive asks nodes whether they run, all at the same time. An open connection is not a proof, because
 // it may outlive the process at its other end by some seconds.
-func (n *Node) answering(nodes ...string) map[string]bool {
-	type answer struct {
+func (n *Node) responsive(nodes ...string) map[string]bool {
+	type response struct {
 		node string
 		runs bool
 	}
 	runs := make(map[string]bool)
-	answers := make(chan answer, len(nodes))
+	responses := make(chan response, len(nodes))
 	asked := 0
 	for _, node := range nodes {
 		if node == n.cfg.Node || !n.connected(node) {
@@ -299,16 +299,16 @@ func (n *Node) answering(nodes ...string) map[string]bool {
 		}
 		asked++
 		n.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Confirm{Confirm: &lockstepv1.ConfirmRequest{}}},
-			func(reply *lockstepv1.PeerReply) { answers <- answer{node, reply != nil} })
+			func(reply *lockstepv1.PeerReply) { responses <- response{node, reply != nil} })
 	}
 	if asked == 0 {
 		return runs
 	}
-	timer := n.deps.Clocks.Mono.NewTimer(answerTimeout)
+	timer := n.deps.Clocks.Mono.NewTimer(responseTimeout)
 	defer timer.Stop()
 	for range asked {
 		select {
-		case a := <-answers:
+		case a := <-responses:
 			runs[a.node] = a.runs
 		case <-timer.Chan():
 			return runs
@@ -321,7 +321,7 @@ func (n *Node) answering(nodes ...string) map[string]bool {
 func (n *Node) ListMembers() *lockstepv1.MemberList {
 	list := new(lockstepv1.MemberList)
 	members := n.Members()
-	runs := n.answering(namesOf(members, "")...)
+	runs := n.responsive(namesOf(members, "")...)
 	for _, m := range members {
 		list.Members = append(list.Members, &lockstepv1.MemberInfo{
 			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.Voter}, Joining: m.Joining, Disk: m.Disk, Replaces: m.Replaces,

@@ -11,7 +11,7 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// This file holds the guard rails of membership changes. Each refusal says what is wrong, and after
+// This file holds the guard rails of membership changes. Each rejection says what is wrong, and after
 // a semicolon what to do.
 
 // member returns a member, or ErrNoMember.
@@ -84,7 +84,7 @@ func (n *Node) checkRemovable(r *raftwire.Raft, m raftwire.Server) error {
 	case run <= left/2:
 		return fmt.Errorf("%w: without %s, only %d of its %d voters would answer; start %s first, or add a node",
 			ErrNoQuorum, m.Node, run, left, strings.Join(silent, " and "))
-	case n.answers(m.Node):
+	case n.responds(m.Node):
 		return checkNoChangePending(r, m.Node)
 	}
 	return nil
@@ -104,17 +104,17 @@ func (n *Node) checkMove(ctx context.Context, r *raftwire.Raft, m raftwire.Serve
 			addresses[v.Node] = v.Address
 		}
 	}
-	answers := n.peers.IntroductionsAt(ctx, addresses)
+	responses := n.peers.IntroductionsAt(ctx, addresses)
 	if ctx.Err() != nil { // then nobody was asked
 		return context.Cause(ctx)
 	}
 	var lost []string
 	for _, v := range voters {
-		if v.Node != m.Node && answers[v.Node] == nil {
+		if v.Node != m.Node && responses[v.Node] == nil {
 			lost = append(lost, v.Node+" at "+v.Address)
 		}
 	}
-	if answers[m.Node] != nil || len(lost) == 0 || len(voters)-1-len(lost) > len(voters)/2 {
+	if responses[m.Node] != nil || len(lost) == 0 || len(voters)-1-len(lost) > len(voters)/2 {
 		return nil
 	}
 	return fmt.Errorf("%w: %s does not answer at %s yet, and neither does %s; "+
@@ -125,7 +125,7 @@ func (n *Node) checkMove(ctx context.Context, r *raftwire.Raft, m raftwire.Serve
 // without returns how many voters there are besides node, and which of them do not answer.
 func (n *Node) without(r *raftwire.Raft, node string) (left int, silent []string) {
 	others := namesOf(r.Voters(), node)
-	runs := n.answering(others...)
+	runs := n.responsive(others...)
 	return len(others), slices.DeleteFunc(others, func(other string) bool { return runs[other] })
 }
 
@@ -150,7 +150,7 @@ func (n *Node) handOver(ctx context.Context, r *raftwire.Raft, to string) error 
 	if to == "" {
 		var most uint64
 		for _, m := range r.Voters() {
-			if stored := n.identity.Load().Stored(m.Node, m.Disk) + 1; m.Node != n.cfg.Node && stored > most && n.answers(m.Node) {
+			if stored := n.identity.Load().Stored(m.Node, m.Disk) + 1; m.Node != n.cfg.Node && stored > most && n.responds(m.Node) {
 				to, most = m.Node, stored
 			}
 		}

@@ -88,18 +88,18 @@ func (n *Node) nextStep(raft *raftwire.Raft, m raftwire.Server, committed uint64
 		return "it keeps its vote", put
 	case m.Voter && m.Joining:
 		return "its lost disk has no vote any more", func(ctx context.Context) error { return raft.Demote(ctx, m.Node) }
-	case m.Disk == "" && disk != "" && n.answers(m.Node) && keeper.Disk(m.Node) == disk: // unless it has answered, it may be the lost disk
+	case m.Disk == "" && disk != "" && n.responds(m.Node) && keeper.Disk(m.Node) == disk: // unless it has answered, it may be the lost disk
 		m.Disk = disk
 		return "its disk is known", put
 	case m.Voter && m.Replaces != "" && !both:
 		m.Replaces = ""
 		return "it has taken the place of another member", put
 	case m.Voter && m.Replaces != "":
-		if n.hasQuorumWithout(raft, old.Node) && stored && n.answers(m.Node) {
+		if n.hasQuorumWithout(raft, old.Node) && stored && n.responds(m.Node) {
 			return "it takes the place of " + old.Node, remove
 		}
-	case m.Joining && m.Disk != "" && stored && keeper.Gathered(committed) && n.answers(m.Node):
-		if both && old.Voter && !n.answers(old.Node) {
+	case m.Joining && m.Disk != "" && stored && keeper.Gathered(committed) && n.responds(m.Node):
+		if both && old.Voter && !n.responds(old.Node) {
 			if !n.hasQuorumWithout(raft, old.Node) {
 				return "", nil // the removal could not be committed, not even after old has returned
 			}

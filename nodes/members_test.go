@@ -80,7 +80,7 @@ func TestMembersThatCannotBeAdded(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		network, _ := c.Client("operator")
 		caller := nodestest.NewCaller(t, c.Connect(network, c.Leader()))
-		for name, refused := range map[string]struct{ node, address, why string }{
+		for name, rejected := range map[string]struct{ node, address, why string }{
 			"another address": {
 				"n1", "elsewhere:1", "already a member: n1 is at n1:1; to move it, run `lockstep members set-address n1 ADDRESS`",
 			},
@@ -90,9 +90,9 @@ func TestMembersThatCannotBeAdded(t *testing.T) {
 			"no port":              {"n4", "n4", "use host:port"},
 			"no name":              {"", "n4:1", "invalid node name"},
 		} {
-			problem := caller.Must(changeMember(lockstepv1.ChangeMember_CHANGE_ADD, refused.node, refused.address)).GetProblem()
+			problem := caller.Must(changeMember(lockstepv1.ChangeMember_CHANGE_ADD, rejected.node, rejected.address)).GetProblem()
 			assert.Equal(t, lockstepv1.Code_CODE_MEMBERSHIP, problem.GetCode(), name)
-			assert.Contains(t, problem.GetDetail(), refused.why, name)
+			assert.Contains(t, problem.GetDetail(), rejected.why, name)
 		}
 		assert.Contains(t, caller.Must(changeMember(99, "n4", "n4:1")).GetProblem().GetDetail(), "newer than the node")
 		assert.Len(t, c.Node(c.Leader()).Members(), 3)
@@ -121,7 +121,7 @@ func TestLostDiskIsReplaced(t *testing.T) {
 		c.Crash(lost)
 		c.Exchange(lost, old)
 		c.Restart(lost)
-		c.Await("the old disk is refused", func() bool { return c.Node(lost).Status().GetWaits() != "" })
+		c.Await("the old disk is rejected", func() bool { return c.Node(lost).Status().GetWaits() != "" })
 		assert.Contains(t, c.Node(lost).Status().GetWaits(), "runs on a disk that another one has replaced")
 	})
 }

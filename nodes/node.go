@@ -175,7 +175,7 @@ func (n *Node) build() error {
 	}
 	n.replica.Subscribe(n.hub)
 	n.peers.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeWatch, n.serveWatches)
-	n.asker = peerrpc.New(n.lifetime, n.peers, answers{n.server, n}, deps.Logger)
+	n.asker = peerrpc.New(n.lifetime, n.peers, responder{n.server, n}, deps.Logger)
 	return nil
 }
 

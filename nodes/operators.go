@@ -9,7 +9,7 @@ import (
 	"lockstep/engine/authz"
 )
 
-// Operator reports whether a principal may change what concerns the whole cluster. If there are rights,
+// Operator reports whether a principal may change what concerns the whole cluster. If there are permissions,
 // they decide: the principal needs admin at "/". Otherwise Config.Operators does.
 func (n *Node) Operator(principal string) bool {
 	if list := n.server.ACL(); list != nil && len(list.Rules) > 0 {
@@ -30,13 +30,13 @@ const abilitiesTimeout = time.Second
 
 // abilitiesOf returns what a running member says about its program. The result is nil if it does not answer in time.
 func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.AbilitiesReply {
-	answered := make(chan *lockstepv1.AbilitiesReply, 1)
+	responded := make(chan *lockstepv1.AbilitiesReply, 1)
 	n.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}}},
-		func(reply *lockstepv1.PeerReply) { answered <- reply.GetAbilities() })
+		func(reply *lockstepv1.PeerReply) { responded <- reply.GetAbilities() })
 	timer := n.deps.Clocks.Mono.NewTimer(abilitiesTimeout)
 	defer timer.Stop()
 	select {
-	case known := <-answered:
+	case known := <-responded:
 		return known
 	case <-timer.Chan():
 		return nil
@@ -46,7 +46,7 @@ func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.Abiliti
 }
 
 // Abilities implements peerrpc.Answers.
-func (a answers) Abilities() *lockstepv1.AbilitiesReply {
+func (a responder) Abilities() *lockstepv1.AbilitiesReply {
 	return &lockstepv1.AbilitiesReply{
 		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrain.Digests(),
 	}

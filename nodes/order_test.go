@@ -24,11 +24,11 @@ func TestStateHasWhatAStreamHasMissed(t *testing.T) {
 
 		old := g.ops
 		g.move(c.Leader())
-		answers := g.state().GetSessionState().GetAnswers()
-		require.Len(t, answers, 2, "request 1 is acknowledged, and request 4 was never executed")
-		assert.EqualValues(t, 2, answers[0].GetSequence())
-		assert.Equal(t, held.GetToken(), answers[0].GetGranted().GetGrant().GetToken())
-		assert.Equal(t, lockstepv1.Cancelled_OUTCOME_NEVER_EXECUTED, answers[1].GetCancelled().GetOutcome())
+		responses := g.state().GetSessionState().GetResponses()
+		require.Len(t, responses, 2, "request 1 is acknowledged, and request 4 was never executed")
+		assert.EqualValues(t, 2, responses[0].GetSequence())
+		assert.Equal(t, held.GetToken(), responses[0].GetGranted().GetGrant().GetToken())
+		assert.Equal(t, lockstepv1.Cancelled_OUTCOME_NEVER_EXECUTED, responses[1].GetCancelled().GetOutcome())
 		synctest.Wait()
 		pushed := old.Pushed()
 		require.Len(t, pushed, 1)

@@ -28,7 +28,7 @@ func changePassword(ops *guest, change *lockstepv1.Password, revoked ...*lockste
 	return ops.ops.Must(f)
 }
 
-func drawForAnn() (text string, change *lockstepv1.Password) {
+func generateForAnn() (text string, change *lockstepv1.Password) {
 	text, id := password.New()
 	hash := password.Hash(text)
 	return text, &lockstepv1.Password{Id: id, Principal: "ann", Hash: hash[:], Issued: 1000}
@@ -36,9 +36,9 @@ func drawForAnn() (text string, change *lockstepv1.Password) {
 
 func issueToAnn(t *testing.T, ops *guest) (text, id string) {
 	t.Helper()
-	text, change := drawForAnn()
-	answer := changePassword(ops, change)
-	require.NotNil(t, answer.GetDone(), "%v", answer)
+	text, change := generateForAnn()
+	response := changePassword(ops, change)
+	require.NotNil(t, response.GetDone(), "%v", response)
 	return text, change.GetId()
 }
 
@@ -164,7 +164,7 @@ func BenchmarkAuthenticate(b *testing.B) {
 	node := c.Node(c.Leader())
 	network, _ := c.Client("ops")
 	ops := nodestest.NewCaller(b, c.Connect(network, c.Leader()))
-	text, change := drawForAnn()
+	text, change := generateForAnn()
 	change.Networks = []string{"10.0.0.0/8"}
 	ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
 		Header:   &lockstepv1.RequestHeader{Session: ops.Must(open()).GetSessionOpened().GetSession(), Sequence: 1},

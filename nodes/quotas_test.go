@@ -111,7 +111,7 @@ func TestLongSearchesCountForMore(t *testing.T) {
 		}
 		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "busy", Requests: 200})
 		circles := 0
-		for circles < 50 && ask(length, 1).GetRefusal() != nil {
+		for circles < 50 && ask(length, 1).GetRejection() != nil {
 			circles++
 		}
 		assert.Contains(t, []int{2, 3, 4, 5}, circles)
@@ -137,7 +137,7 @@ func TestLongRequestsCountForMore(t *testing.T) {
 	})
 }
 
-// Long requests arrive with 1 MiB a second, also those that fit into the buffer of their stream, and are refused.
+// Long requests arrive with 1 MiB a second, also those that fit into the buffer of their stream, and are rejected.
 func TestLongRequestsArriveSlowly(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "busy", Requests: 1_000_000})
@@ -150,24 +150,24 @@ func TestLongRequestsArriveSlowly(t *testing.T) {
 	})
 }
 
-// More streams get a principal that exceeds its quota no more refusals, which would keep the node busy.
-func TestStreamsOfAPrincipalShareItsRefusals(t *testing.T) {
+// More streams get a principal that exceeds its quota no more rejections, which would keep the node busy.
+func TestStreamsOfAPrincipalShareItsRejections(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, mono := c.Leader(), c.Clocks().Mono
 		limit(t, newGuest(t, c, "other", leader), &lockstepv1.Quota{Principal: "hasty", Requests: 1})
-		refusals := func(streams int) (all int) {
+		rejections := func(streams int) (all int) {
 			counts, until := make(chan int, streams), mono.Now().Add(2*time.Second)
 			for range streams {
 				network, _ := c.Client("hasty")
 				stream := nodestest.NewCaller(t, c.Connect(network, leader))
 				go func() {
-					refused := 0
+					rejected := 0
 					for mono.Now().Before(until) {
-						if answer, err := stream.Call(listLocks(nil, "/", "", 0)); assert.NoError(t, err) && answer.GetProblem() != nil {
-							refused++
+						if response, err := stream.Call(listLocks(nil, "/", "", 0)); assert.NoError(t, err) && response.GetProblem() != nil {
+							rejected++
 						}
 					}
-					counts <- refused
+					counts <- rejected
 				}()
 			}
 			for range streams {
@@ -175,9 +175,9 @@ func TestStreamsOfAPrincipalShareItsRefusals(t *testing.T) {
 			}
 			return all
 		}
-		one := refusals(1)
+		one := rejections(1)
 		assert.Greater(t, one, 100)
-		assert.Less(t, refusals(20), 2*one)
+		assert.Less(t, rejections(20), 2*one)
 	})
 }
 
@@ -234,7 +234,7 @@ func TestHeartbeatsArriveAtALimitedRate(t *testing.T) {
 			for range 60 {
 				reply := new(lockstepv1.NodeFrame)
 				require.NoError(t, transport.ReadMessage(frames, reply))
-				require.Len(t, reply.GetHeartbeatReply().GetResults(), 1000, "they wait, and are not refused")
+				require.Len(t, reply.GetHeartbeatReply().GetResults(), 1000, "they wait, and are not rejected")
 			}
 			assert.Greater(t, c.Clocks().Mono.Since(began), 1500*time.Millisecond)
 			assert.Equal(t, alive, other.beat())

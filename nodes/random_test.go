@@ -29,8 +29,9 @@ const (
 	stormRequests = 250
 )
 
-// FuzzRequestsOnStreams lets principals with all sorts of rights send anything on all kinds of streams, and through Handle. No node may end
-// or meet a bug, and a client that has nothing to do with them keeps its lock and can take another one.
+// FuzzRequestsOnStreams lets principals with all sorts of permissions send anything on all kinds of
+// streams, and through Handle. No node may end or meet a bug, and a client that has nothing to do with
+// them keeps its lock and can take another one.
 func FuzzRequestsOnStreams(f *testing.F) {
 	for seed := range uint64(seedsPlayed) {
 		f.Add(seed)
@@ -83,7 +84,7 @@ type storm struct {
 	c       *nodestest.Cluster
 	name    string
 	network transport.Network
-	// operator is set if the client may take rights and nodes away.
+	// operator is set if the client may take permissions and nodes away.
 	operator bool
 	caller   *nodestest.Caller
 	// handled is the caller for Handle. It may have ended.
@@ -123,14 +124,14 @@ func (s *storm) step() {
 		}
 		s.Notice(a.GetGranted().GetGrant().GetToken())
 		s.Notice(a.GetQueued().GetWaiter())
-		if s.Ended(a.GetRefusal().GetReason()) {
+		if s.Ended(a.GetRejection().GetReason()) {
 			s.open()
 		}
 	case <-s.c.Clocks().Mono.After(20 * time.Millisecond):
 	}
 }
 
-// handle passes a request to Handle at any node, and gives up soon. An answer must be one that the request's method has.
+// handle passes a request to Handle at any node, and gives up soon. A response must be one that the request's method has.
 func (s *storm) handle(f *lockstepv1.ClientFrame) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Duration(1+s.IntN(20_000))*time.Microsecond)
@@ -146,7 +147,7 @@ func (s *storm) handle(f *lockstepv1.ClientFrame) {
 		_, _ = serve.Handle(ctx, s.handled, bindSession(s.session, s.Secret))
 	}
 	answer, err := serve.Handle(ctx, s.handled, f)
-	if err != nil || answer.GetRefusal() != nil {
+	if err != nil || answer.GetRejection() != nil {
 		return
 	}
 	s.Notice(answer.GetGranted().GetGrant().GetToken())

@@ -69,10 +69,10 @@ func TestEachChangeOfTheMembersIsRecordedOnce(t *testing.T) {
 			require.NoError(t, first.Close("the client goes to another node"))
 			for done := false; !done; {
 				caller := nodestest.NewCaller(t, c.Connect(network, c.Leader()))
-				answer, err := caller.Call(request)
-				done = err == nil && answer.GetMemberList() != nil
+				response, err := caller.Call(request)
+				done = err == nil && response.GetMemberList() != nil
 				if !done {
-					require.Contains(t, []lockstepv1.Code{lockstepv1.Code_CODE_NO_LEADER, 0}, answer.GetProblem().GetCode(), answer)
+					require.Contains(t, []lockstepv1.Code{lockstepv1.Code_CODE_NO_LEADER, 0}, response.GetProblem().GetCode(), response)
 					settle(c, time.Second)
 				}
 			}
@@ -90,7 +90,7 @@ func TestEachChangeOfTheMembersIsRecordedOnce(t *testing.T) {
 	})
 }
 
-func TestRefusalsNameTheHostOfTheClient(t *testing.T) {
+func TestRejectionsNameTheHostOfTheClient(t *testing.T) {
 	log := new(nodestest.Notes)
 	inCluster(t, nodestest.Config{Audit: log, Tune: func(cfg *nodes.Config) {
 		cfg.Operators = []string{"ops"}
@@ -98,15 +98,15 @@ func TestRefusalsNameTheHostOfTheClient(t *testing.T) {
 		leader, follower := c.Leader(), c.Followers()[0]
 		network, host := c.Client("guest")
 		remove := changeMember(lockstepv1.ChangeMember_CHANGE_REMOVE, follower, "")
-		refused := func(node string) audit.Record {
-			answer := nodestest.NewCaller(t, c.Connect(network, node)).Must(remove)
-			require.Equal(t, lockstepv1.Reason_REASON_FORBIDDEN, answer.GetRefusal().GetReason(), answer)
-			records := log.Take(audit.Refused)
+		rejected := func(node string) audit.Record {
+			response := nodestest.NewCaller(t, c.Connect(network, node)).Must(remove)
+			require.Equal(t, lockstepv1.Reason_REASON_FORBIDDEN, response.GetRejection().GetReason(), response)
+			records := log.Take(audit.Rejected)
 			require.Len(t, records, 1)
 			require.Equal(t, "guest", records[0].Principal)
 			return records[0]
 		}
-		direct, relayed := refused(leader), refused(follower)
+		direct, relayed := rejected(leader), rejected(follower)
 		assert.Equal(t, host, direct.Host)
 		assert.Empty(t, direct.Relay)
 		assert.Empty(t, relayed.Host, "the leader knows the address of the follower only")
@@ -161,11 +161,11 @@ func TestHistoryHidesWhoseRecordsAreMissing(t *testing.T) {
 		done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", authz.Admin), allow("reader", "/mine", authz.Read)))
 		require.NotNil(t, done.GetDone(), "%v", done)
 		ask := func(g *guest) *lockstepv1.HistoryGap {
-			answer := g.ops.Must(&lockstepv1.ClientFrame{
+			response := g.ops.Must(&lockstepv1.ClientFrame{
 				Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}},
 			})
-			require.Len(t, answer.GetHistory().GetMissing(), 1, answer)
-			return answer.GetHistory().GetMissing()[0]
+			require.Len(t, response.GetHistory().GetMissing(), 1, response)
+			return response.GetHistory().GetMissing()[0]
 		}
 		assert.Equal(t, "secret", ask(ops).GetPrincipal())
 		hidden := ask(newGuest(t, c, "reader", c.Leader()))

@@ -80,8 +80,8 @@ func TestNewEpochBeginsOnOneNodeAndTheOthersCopyIt(t *testing.T) {
 			}
 			c.Await("three votes", func() bool { return len(votersOf(c, leader)) == 3 })
 			next := newGuest(t, c, "next", c.Leader())
-			refused := next.ops.Must(next.acquireFrame("/held", 0, 0))
-			require.NotNil(t, refused.GetRefusal(), "the old session has a TTL to notice: %v", refused)
+			rejected := next.ops.Must(next.acquireFrame("/held", 0, 0))
+			require.NotNil(t, rejected.GetRejection(), "the old session has a TTL to notice: %v", rejected)
 			settle(c, 12*time.Second)
 			later := newGuest(t, c, "later", c.Leader())
 			granted := later.acquire("/held")

@@ -56,13 +56,13 @@ func TestEveryRequestTakesEffectOnceOverLeaderChanges(t *testing.T) {
 			f := g.acquireFrame("/a", 0, 0)
 			f.GetAcquire().Header.AcknowledgedThrough = g.sequence - 1
 			for {
-				answer, err := g.ops.Call(f)
-				if err == nil && answer.GetGranted() != nil {
-					require.EqualValues(t, acquired+1, answer.GetGranted().GetGrant().GetCount())
+				response, err := g.ops.Call(f)
+				if err == nil && response.GetGranted() != nil {
+					require.EqualValues(t, acquired+1, response.GetGranted().GetGrant().GetCount())
 					break
 				}
 				if err == nil {
-					require.NotNil(t, answer.GetProblem(), "only what was not decided may be tried again: %v", answer)
+					require.NotNil(t, response.GetProblem(), "only what was not decided may be tried again: %v", response)
 				}
 				g.move(c.Leader())
 			}
@@ -109,7 +109,7 @@ func TestSeveralLocksAreOneRequest(t *testing.T) {
 		follower := c.Followers()[0]
 		c.Await("the follower knows the leader", func() bool { return c.Node(follower).Ready() == nil })
 		holder, g := newGuest(t, c, "holder", c.Leader()), newGuest(t, c, "g", follower)
-		inTheWay := holder.acquire("/b")
+		blockers := holder.acquire("/b")
 
 		several := g.acquireFrame("/a", -1, 0)
 		several.GetAcquire().And = []*lockstepv1.LockRequest{
@@ -124,7 +124,7 @@ func TestSeveralLocksAreOneRequest(t *testing.T) {
 		require.Len(t, waiters[0].GetAnd(), 2)
 		assert.True(t, proto.Equal(several.GetAcquire().GetAnd()[1], waiters[0].GetAnd()[1]))
 
-		holder.release(inTheWay)
+		holder.release(blockers)
 		first := g.granted("/a")
 		cancel := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{
 			Header: g.header(), Target: several.GetAcquire().GetHeader().GetSequence(),
@@ -278,9 +278,9 @@ func TestGarbageIsAnsweredAndCrashesNothing(t *testing.T) {
 		for i := range long {
 			long[i] = 'a'
 		}
-		refusal := func(f *lockstepv1.ClientFrame) lockstepv1.Reason { return g.ops.Must(f).GetRefusal().GetReason() }
+		rejection := func(f *lockstepv1.ClientFrame) lockstepv1.Reason { return g.ops.Must(f).GetRejection().GetReason() }
 		for _, path := range []string{"", "a", "/", "//", "/a/", "/a//b", "/a/../b", "/a/./b", "/a\x00b", "/" + string(long)} {
-			assert.Equal(t, lockstepv1.Reason_REASON_INVALID, refusal(g.acquireFrame(path, 0, 0)), "path %q", path)
+			assert.Equal(t, lockstepv1.Reason_REASON_INVALID, rejection(g.acquireFrame(path, 0, 0)), "path %q", path)
 		}
 		for name, change := range map[string]func(*lockstepv1.Acquire){
 			"no mode":          func(a *lockstepv1.Acquire) { a.Mode = 0 },
@@ -295,8 +295,8 @@ func TestGarbageIsAnsweredAndCrashesNothing(t *testing.T) {
 		} {
 			f := g.acquireFrame("/a", 0, 0)
 			change(f.GetAcquire())
-			answer := g.ops.Must(f)
-			assert.NotNil(t, answer.GetRefusal(), "%s: %v", name, answer)
+			response := g.ops.Must(f)
+			assert.NotNil(t, response.GetRejection(), "%s: %v", name, response)
 		}
 		for name, f := range map[string]*lockstepv1.ClientFrame{
 			"no body":        {},
@@ -330,32 +330,32 @@ func TestGarbageIsAnsweredAndCrashesNothing(t *testing.T) {
 	})
 }
 
-func TestOverloadIsRefusedAndPasses(t *testing.T) {
+func TestOverloadIsRejectedAndPasses(t *testing.T) {
 	inCluster(t, nodestest.Config{Latency: 5 * time.Millisecond, Tune: func(cfg *nodes.Config) {
 		cfg.Batches.Queue, cfg.Batches.BatchCommands = 4, 2
 	}}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newGuest(t, c, "g", c.Leader())
-		var answers []<-chan *lockstepv1.NodeFrame
+		var responses []<-chan *lockstepv1.NodeFrame
 		var frames []*lockstepv1.ClientFrame
 		for range 30 {
 			f := g.acquireFrame("/a", 0, 0)
-			answer, err := g.ops.Send(f)
+			response, err := g.ops.Send(f)
 			require.NoError(t, err)
-			frames, answers = append(frames, f), append(answers, answer)
+			frames, responses = append(frames, f), append(responses, response)
 		}
-		refused := 0
-		for i, answer := range answers {
-			f := <-answer
+		rejected := 0
+		for i, response := range responses {
+			f := <-response
 			for f.GetGranted() == nil { // others may still fill the queue when it is sent again
 				require.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, f.GetProblem().GetCode(), "%v", f)
 				require.Positive(t, f.GetProblem().GetRetryAfterNs())
-				refused++
-				require.Less(t, refused, 10*len(frames), "the overload does not pass")
+				rejected++
+				require.Less(t, rejected, 10*len(frames), "the overload does not pass")
 				sleep(c, time.Duration(f.GetProblem().GetRetryAfterNs()))
 				f = g.ops.Must(proto.CloneOf(frames[i]))
 			}
 		}
-		assert.Positive(t, refused)
+		assert.Positive(t, rejected)
 		assert.EqualValues(t, 30, g.state().GetSessionState().GetGrants()[0].GetGrant().GetCount())
 	})
 }
@@ -374,12 +374,12 @@ func TestSessionsExpireUnderAFloodOfRequests(t *testing.T) {
 			for range 5 {
 				f := g.acquireFrame("/a", 0, 0)
 				f.GetAcquire().Header.AcknowledgedThrough = g.sequence - 1
-				answer, err := g.ops.Send(f)
+				response, err := g.ops.Send(f)
 				require.NoError(t, err)
-				open = append(open, answer)
+				open = append(open, response)
 			}
-			for _, answer := range open {
-				<-answer
+			for _, response := range open {
+				<-response
 			}
 			g.beat()
 			sleep(c, 100*time.Millisecond)

@@ -21,8 +21,8 @@ func speaksFor(t *testing.T, conn transport.Conn, victim *guest) []string {
 		"reads": {Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: victim.session}}},
 		"ends":  {Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: header(victim.session, 100)}}},
 	} {
-		if answer := ops.Must(f); answer.GetProblem().GetCode() != lockstepv1.Code_CODE_NOT_BOUND {
-			may = append(may, name+": "+answer.String())
+		if response := ops.Must(f); response.GetProblem().GetCode() != lockstepv1.Code_CODE_NOT_BOUND {
+			may = append(may, name+": "+response.String())
 		}
 	}
 	reply, err := beats.Beat(victim.session)
@@ -56,9 +56,9 @@ func TestAnswerToOneRequestBindsNothingForAnother(t *testing.T) {
 			_, err = stream.Write(both)
 			require.NoError(t, err)
 			for range 2 {
-				answer := new(lockstepv1.NodeFrame)
-				require.NoError(t, transport.ReadMessage(frames, answer))
-				assert.EqualValues(t, 7, answer.GetId())
+				response := new(lockstepv1.NodeFrame)
+				require.NoError(t, transport.ReadMessage(frames, response))
+				assert.EqualValues(t, 7, response.GetId())
 			}
 		}
 		c.Isolate(before) // the followers do not learn that their relays have ended

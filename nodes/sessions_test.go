@@ -119,7 +119,7 @@ func TestSilentSessionIsInJeopardyAndRecovers(t *testing.T) {
 		require.Equal(t, alive, g.beat())
 		state = g.state().GetSessionState()
 		assert.Equal(t, lockstepv1.SessionStateKind_SESSION_STATE_KIND_ALIVE, state.GetSession().GetState())
-		assert.Zero(t, state.GetSession().GetSilenceNs())
+		assert.Zero(t, state.GetSession().GetUnresponsiveNs())
 		var kinds []lockstepv1.EventKind
 		for _, pushed := range g.ops.Pushed() {
 			for _, e := range pushed.GetEvents() {
@@ -197,13 +197,14 @@ func TestOnlyWhoHasTheSecretSpeaksForASession(t *testing.T) {
 			}
 			bind := g.binding()
 			bind.GetBindSession().Secret = append([]byte("x"), g.secret...)
-			assert.Equal(t, lockstepv1.Reason_REASON_NOT_YOURS, ops.Must(bind).GetRefusal().GetReason(), "wrong secret at %s", node)
+			assert.Equal(t, lockstepv1.Reason_REASON_WRONG_CREDENTIAL, ops.Must(bind).GetRejection().GetReason(), "wrong secret at %s", node)
 			bind = g.binding()
 			bind.GetBindSession().Session = 99
-			assert.Equal(t, lockstepv1.Reason_REASON_SESSION_UNKNOWN, ops.Must(bind).GetRefusal().GetReason())
+			assert.Equal(t, lockstepv1.Reason_REASON_SESSION_UNKNOWN, ops.Must(bind).GetRejection().GetReason())
 			network, _ := c.Client("thief")
 			thief := nodestest.NewCaller(t, c.Connect(network, node))
-			assert.Equal(t, lockstepv1.Reason_REASON_NOT_YOURS, thief.Must(g.binding()).GetRefusal().GetReason(), "another principal at %s", node)
+			assert.Equal(t, lockstepv1.Reason_REASON_WRONG_CREDENTIAL, thief.Must(g.binding()).GetRejection().GetReason(),
+				"another principal at %s", node)
 		}
 	})
 }

@@ -111,11 +111,11 @@ func TestOnlyOperatorsGetReports(t *testing.T) {
 		c.Crash("n1")
 		c.Restart("n1")
 		c.Clocks().Mono.Sleep(5 * time.Second)
-		assert.Contains(t, ask("stranger").GetProblem().GetDetail(), "cannot tell who is an operator", "it has not applied the rights yet")
+		assert.Contains(t, ask("stranger").GetProblem().GetDetail(), "cannot tell who is an operator", "it has not applied the permissions yet")
 	})
 }
 
-// firstFrame returns the beginning of a node's answer.
+// firstFrame returns the beginning of a node's response.
 func firstFrame(t *testing.T, c *nodestest.Cluster, principal, node string, m *lockstepv1.BackupRequest) *lockstepv1.BackupFrame {
 	t.Helper()
 	network, _ := c.Client(principal)
@@ -125,7 +125,7 @@ func firstFrame(t *testing.T, c *nodestest.Cluster, principal, node string, m *l
 	_, err = stream.Write(request)
 	require.NoError(t, err)
 	require.NoError(t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
-	answer := new(lockstepv1.BackupFrame)
-	require.NoError(t, transport.ReadMessage(frames, answer))
-	return answer
+	response := new(lockstepv1.BackupFrame)
+	require.NoError(t, transport.ReadMessage(frames, response))
+	return response
 }

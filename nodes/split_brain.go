@@ -47,7 +47,7 @@ func (n *Node) compareWith(node string) {
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}}}
 	n.asker.Ask(node, request, func(reply *lockstepv1.PeerReply) {
 		if reply != nil {
-			n.splitBrain.Answered(node, reply.GetAbilities().GetDigests())
+			n.splitBrain.Responded(node, reply.GetAbilities().GetDigests())
 		}
 	})
 }

@@ -60,12 +60,12 @@ func idleAndBusy(t *testing.T, cfg nodestest.Config, test func(t *testing.T, c *
 func leaseForever(t *testing.T, c *nodestest.Cluster, path string) {
 	t.Helper()
 	network, _ := c.Client("holder")
-	answer := nodestest.NewCaller(t, c.Connect(network, c.Leader())).Must(&lockstepv1.ClientFrame{
+	response := nodestest.NewCaller(t, c.Connect(network, c.Leader())).Must(&lockstepv1.ClientFrame{
 		Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: &lockstepv1.AcquireLease{
 			Secret: append([]byte(path), secret...), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE,
 		}},
 	})
-	require.NotNil(t, answer.GetLeased(), "%v", answer)
+	require.NotNil(t, response.GetLeased(), "%v", response)
 	settle(c, time.Second)
 }
 

@@ -34,12 +34,12 @@ func (e voters) Ask(node string, term, nonce uint64) {
 		Confirm: &lockstepv1.ConfirmRequest{Term: term, Nonce: nonce},
 	}}
 	e.node.asker.Ask(node, call, func(reply *lockstepv1.PeerReply) {
-		answer := reply.GetConfirm()
-		if answer == nil || answer.GetNonce() != nonce {
+		response := reply.GetConfirm()
+		if response == nil || response.GetNonce() != nonce {
 			return
 		}
 		if t := e.node.tracker.Current(); t != nil && t.Term() == term {
-			t.Answered(node, answer.GetTerm(), nonce)
+			t.Responded(node, response.GetTerm(), nonce)
 		}
 	})
 }

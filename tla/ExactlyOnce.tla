@@ -94,22 +94,22 @@ Of(K, s) == {k \in K : k.sequence = s}
 Reply(s, what) == replies' = replies \cup {[sequence |-> s, answer |-> what]}
 Moved(m) == IF m.acked > through THEN m.acked ELSE through
 
-Refuse(m, why) ==
+Reject(m, why) ==
     /\ through' = Moved(m)
     /\ kept' = IF Moved(m) = through THEN kept ELSE Above(kept, Moved(m))
     /\ Reply(m.sequence, why)
     /\ UNCHANGED << used, acked, heard, sent, effects, over, snapshot >>
 
-RefuseEnded(m) ==
+RejectEnded(m) ==
     /\ over
     /\ replies' = replies \cup {[sequence |-> m.sequence, answer |-> "ended"]}
     /\ UNCHANGED << used, acked, heard, sent, through, kept, effects, over, snapshot >>
 
-RefuseAcknowledged(m) ==
+RejectAcknowledged(m) ==
     /\ ~over
     /\ m.sequence <= Moved(m)
     /\ Mutant # "noLowerEdge"
-    /\ Refuse(m, "acknowledged")
+    /\ Reject(m, "acknowledged")
 
 AnswerAgain(m) ==
     /\ ~over
@@ -187,8 +187,8 @@ Next ==
     \/ Take
     \/ \E s \in 1..used : Send(s)
     \/ \E r \in {q \in replies : q.answer # "acknowledged"} : Hear(r)
-    \/ \E m \in sent : RefuseEnded(m)
-    \/ \E m \in sent : RefuseAcknowledged(m)
+    \/ \E m \in sent : RejectEnded(m)
+    \/ \E m \in sent : RejectAcknowledged(m)
     \/ \E m \in sent : AnswerAgain(m)
     \/ \E m \in sent : Execute(m)
     \/ \E m \in sent : Cancel(m)
@@ -225,8 +225,8 @@ RepliesInWindow == \A k \in kept : k.sequence > through /\ k.sequence <= through
 AnswersAreKept ==
     \A s \in Sequences : (effects[s] > 0 /\ ~over /\ ~Has(heard, s)) => Of(kept, s) # {}
 
-\* A request is refused as acknowledged only if the client has its answer.
-NothingRefusedNeedlessly ==
+\* A request is rejected as acknowledged only if the client has its answer.
+NothingRejectedNeedlessly ==
     \A r \in replies : r.answer = "acknowledged" => Has(heard, r.sequence)
 
 =============================================================================

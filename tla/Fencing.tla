@@ -160,6 +160,6 @@ BarrierHolds ==
             => Compatible(made[log[a].grant].mode, made[log[b].grant].mode)
 
 \* A current holder may always write: compatible holders do not block each other.
-HoldersNotRefused == \A a \in 1..Len(log) : log[a].accepted \/ made[log[a].grant].over
+HoldersNotRejected == \A a \in 1..Len(log) : log[a].accepted \/ made[log[a].grant].over
 
 =============================================================================

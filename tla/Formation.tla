@@ -125,7 +125,7 @@ Welcome(d, e) ==
        \/ Latest(e)[Node[d]] = [disk |-> Unknown, votes |-> FALSE]
 
 \* If d has data, the newer configuration decides whether another disk has replaced it.
-Refuses(e, d) ==
+Rejects(e, d) ==
     \/ ~Same(disk[d].charter, disk[e].charter)
     \/ Superseded(d, e)
     \/ /\ Mutant # "anyDisk"
@@ -220,7 +220,7 @@ Return(d, e) ==
         term == IF disk[d].term < disk[e].term THEN disk[e].term ELSE disk[d].term
     IN /\ Asks(d) /\ disk[d].belongs
        /\ Up(e) /\ Node[e] # Node[d]
-       /\ ~Refuses(e, d) /\ ~Refuses(d, e)
+       /\ ~Rejects(e, d) /\ ~Rejects(d, e)
        /\ Statement(e) \notin process[d].heard
        /\ disk' = [disk EXCEPT ![e].answered[disk[d].id] = Number(d, disk[d].starts),
               ![d].term = term, ![d].voted = IF Mutant = "votesAgain" THEN @ ELSE term]
@@ -232,7 +232,7 @@ Return(d, e) ==
 ----------------------------------------------------------------------------
 (* Raft *)
 
-Meet(d, e) == Runs(d) /\ Runs(e) /\ Node[d] # Node[e] /\ ~Refuses(d, e) /\ ~Refuses(e, d)
+Meet(d, e) == Runs(d) /\ Runs(e) /\ Node[d] # Node[e] /\ ~Rejects(d, e) /\ ~Rejects(e, d)
 
 \* Another disk has replaced d, or a newer process runs with the ID of d.
 Misplaced(members, d) ==
@@ -379,11 +379,11 @@ OneLeaderPerTerm == \A a, b \in led : a.charter = b.charter /\ a.term = b.term =
 CommittedStays == \A d \in Disks : Leads(d) /\ disk[d].term >= End(kept).term => Prefix(kept, disk[d].log)
 
 \* The vote or acknowledgement of a replaced disk never counts.
-RefusedDisksAreMute == misled = {}
+RejectedDisksAreMute == misled = {}
 
-\* Voters whose disks were never copied do not refuse each other.
+\* Voters whose disks were never copied do not reject each other.
 Intact(d) == /\ Up(d) /\ disk[d].belongs /\ ~Copied(d)
              /\ Node[d] \in DOMAIN Members(kept) /\ Members(kept)[Node[d]] = [disk |-> disk[d].id, votes |-> TRUE]
-IntactDisksAreWelcome == \A d, e \in Disks : Intact(d) /\ Intact(e) => ~Refuses(e, d)
+IntactDisksAreWelcome == \A d, e \in Disks : Intact(d) /\ Intact(e) => ~Rejects(e, d)
 
 =============================================================================

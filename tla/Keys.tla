@@ -143,7 +143,7 @@ Spec == Init /\ [][Next]_vars
 OkOnlyIfMade == \A c \in Clients : call[c].reply = "ok" => effects[c] > 0
 
 \* This also holds later, whatever copies arrive.
-RefusedOnlyIfNotMade == \A c \in Clients : call[c].reply \in {"taken", "not executed"} => effects[c] = 0
+RejectedOnlyIfNotMade == \A c \in Clients : call[c].reply \in {"taken", "not executed"} => effects[c] = 0
 
 AtMostOneEffect == \A c \in Clients : effects[c] <= 1
 

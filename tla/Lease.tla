@@ -10,7 +10,7 @@
 (* often, at any later time and in any order.  This also covers the node   *)
 (* that repeats a request for a waiting caller.  A lease that has waited   *)
 (* must be claimed by such a repetition, or the engine abandons it.  Each  *)
-(* end and each refusal leaves a receipt, which the engine forgets later.  *)
+(* end and each rejection leaves a receipt, which the engine forgets later.  *)
 (* Deadlines may be processed late.  A caller hears each answer at once,   *)
 (* which is the worst case: a lost or late answer only shortens validity.  *)
 (*                                                                         *)
@@ -23,7 +23,7 @@
 (*                                                                         *)
 (* WHAT IT LEAVES OUT.  Modes, floors, lock delays and the deadlines of    *)
 (* waits (LockEngine), several locks at once (MultiLock), revocations,     *)
-(* values, conditions, rights, limits and restored backups.  Nonces: each  *)
+(* values, conditions, permissions, limits and restored backups.  Nonces: each  *)
 (* copy of an extension moves the end.  A lease without an end is one      *)
 (* whose Hold is beyond MaxTime.                                           *)
 (*                                                                         *)
@@ -152,7 +152,7 @@ Tell(r, lease) ==
 TellToWait(r) == requests' = IF r.first = None THEN (requests \ {r}) \cup {[r EXCEPT !.first = time]} ELSE requests
 
 ----------------------------------------------------------------------------
-(* The engine. A request that no action takes is refused, and changes nothing. *)
+(* The engine. A request that no action takes is rejected, and changes nothing. *)
 
 Give(b, s, token) ==
     Note([b EXCEPT !.token = token, !.of[s] = [@ EXCEPT !.state = "holds", !.token = token, !.until = time + Hold]],
@@ -196,7 +196,7 @@ AcquireQueued(r) ==
     /\ UNCHANGED << now, leader, time, caller >>
 
 \* The request does not wait.
-AcquireRefused(r) ==
+AcquireRejected(r) ==
     /\ MayBegin(r)
     /\ Holders(book) # {}
     /\ book' = Ended(book, r.secret)
@@ -271,7 +271,7 @@ Next ==
     \/ \E s \in Begun, kind \in Kinds : SendFurther(s, kind)
     \/ \E r \in Arrived("acquire") : AcquireGranted(r)
     \/ \E r \in Arrived("acquire") : AcquireQueued(r)
-    \/ \E r \in Arrived("acquire") : AcquireRefused(r)
+    \/ \E r \in Arrived("acquire") : AcquireRejected(r)
     \/ \E r \in Arrived("acquire") : KeepPlace(r)
     \/ \E r \in Arrived("acquire") : Claim(r)
     \/ \E r \in Arrived("extend"), s \in Secrets : Extend(r, s)
@@ -293,7 +293,7 @@ ExclusionByValidity == \A s \in Secrets : Valid(s) => (Holders(book) = {s} /\ Kn
 \* Each grant has a higher token than all earlier ones.
 TokensStrictlyIncrease == "old token" \notin book.broken
 
-\* A secret begins no lease within ReceiptsKept after it was refused or released, or its lease ended.
+\* A secret begins no lease within ReceiptsKept after it was rejected or released, or its lease ended.
 SecretsActOnce == "begun again" \notin book.broken
 
 \* Late, never early: in true time, a lease lasts for its hold, and an unclaimed one for ClaimWithin.

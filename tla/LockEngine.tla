@@ -157,7 +157,7 @@ Give(b, w) ==
               until |-> After(w.terms.hold), terms |-> w.terms, key |-> w.key, asked |-> w.asked,
               inside |-> Inside(b, w)]}]
 
-\* A grant changes its mode and gets a new token, whether it gains or loses rights.
+\* A grant changes its mode and gets a new token, whether it gains or loses permissions.
 Change(b, g, m) ==
     LET places == Places(g.lock, m)
         past == Recorded(b, places)
@@ -177,7 +177,7 @@ KeptOut(b, w, v, p) ==
 
 \* At one place, the request must be compatible with the grants of others and with all lock
 \* delays. It must also be compatible with every request ahead of it, with two exceptions:
-\* the owner already has the rights there, or the request ahead waits for the owner to
+\* the owner already has the permissions there, or the request ahead waits for the owner to
 \* release an ancestor. Such a waiter must not block the owner.
 Clear(b, w, p) ==
     /\ \A g \in b.grants : SameOwner(g, w) \/ Mutant = "ignoresHolders" \/ \A q \in g.places : Beside(p, q)
@@ -251,8 +251,8 @@ AcquireQueued(s, o, l, m, wait, terms, priority) ==
     /\ Enqueue(w, wait)
     /\ UNCHANGED << time, session >>
 
-\* A request that does not wait is refused if the lock is not available.
-AcquireRefused(s, o, l, m, priority) ==
+\* A request that does not wait is rejected if the lock is not available.
+AcquireRejected(s, o, l, m, priority) ==
     LET w == Request(s, o, l, m, Plain, Key(priority)) IN
     /\ session[s] = "alive"
     /\ ~Waiting(s, o, l)
@@ -281,7 +281,7 @@ Extend(g, hold) ==
     /\ UNCHANGED << time, session, waiter >>
 
 ----------------------------------------------------------------------------
-(* Conversions. A conversion to a mode without new rights always succeeds. Any other one
+(* Conversions. A conversion to a mode without new permissions always succeeds. Any other one
    is granted when no other grant, lock delay or waiting conversion blocks it. *)
 
 Conversion(g, m) == [Request(g.session, g.owner, g.lock, m, Plain, Front) EXCEPT !.convert = g.token]
@@ -300,7 +300,7 @@ ConvertGranted(g, m) ==
     /\ UNCHANGED << time, session, waiter >>
 
 \* If two holders of a lock would each have to wait for the other's release, the second one
-\* is refused.
+\* is rejected.
 Conflict(g, m) ==
     \E w \in book.waiters : \E h \in book.grants :
         /\ w.convert = h.token /\ h # g /\ h.lock = g.lock
@@ -315,7 +315,7 @@ ConvertQueued(g, m, wait) ==
     /\ Enqueue(Conversion(g, m), wait)
     /\ UNCHANGED << time, session >>
 
-ConvertRefused(g, m) ==
+ConvertRejected(g, m) ==
     /\ Convertible(g, m)
     /\ m \notin Covered(g.mode) /\ ~Free(book, Conversion(g, m))
     /\ UNCHANGED vars
@@ -439,12 +439,12 @@ Next ==
     \/ \E s \in Sessions, o \in Owners, l \in Locks, m \in Asked, w \in Waits \cup {Forever},
            t \in Terms, p \in Priorities : AcquireQueued(s, o, l, m, w, t, p)
     \/ \E s \in Sessions, o \in Owners, l \in Locks, m \in Asked, p \in Priorities :
-           AcquireRefused(s, o, l, m, p)
+           AcquireRejected(s, o, l, m, p)
     \/ \E g \in book.grants : Reenter(g)
     \/ \E g \in book.grants : \E hold \in 0 .. MaxTime - time : Extend(g, hold)
     \/ \E g \in book.grants : \E m \in Asked : ConvertGranted(g, m)
     \/ \E g \in book.grants : \E m \in Asked : \E w \in Waits \cup {Forever} : ConvertQueued(g, m, w)
-    \/ \E g \in book.grants : \E m \in Asked : ConvertRefused(g, m)
+    \/ \E g \in book.grants : \E m \in Asked : ConvertRejected(g, m)
     \/ \E g \in book.grants : LeaveOnce(g)
     \/ \E g \in book.grants : Release(g)
     \/ \E g \in book.grants : HoldEnds(g)

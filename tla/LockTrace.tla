@@ -39,7 +39,7 @@ Match(e) ==
     \/ /\ e.action = "AcquireQueued"
        /\ AcquireQueued(e.session, e.owner, e.lock, e.mode, e.wait, e.terms, 0)
        /\ Deadlines = {e.deadline}
-    \/ e.action = "AcquireRefused" /\ AcquireRefused(e.session, e.owner, e.lock, e.mode, 0)
+    \/ e.action = "AcquireRejected" /\ AcquireRejected(e.session, e.owner, e.lock, e.mode, 0)
     \/ /\ e.action = "Reenter"
        /\ \E g \in Named(e) : g.mode = e.mode /\ g.count + 1 = e.count /\ Reenter(g)
     \/ /\ e.action = "Extend"
@@ -50,8 +50,8 @@ Match(e) ==
     \/ /\ e.action = "ConvertQueued"
        /\ \E g \in Named(e) : ConvertQueued(g, e.mode, e.wait)
        /\ Deadlines = {e.deadline}
-    \/ /\ e.action = "ConvertRefused"
-       /\ \E g \in Named(e) : ConvertRefused(g, e.mode)
+    \/ /\ e.action = "ConvertRejected"
+       /\ \E g \in Named(e) : ConvertRejected(g, e.mode)
     \/ /\ e.action = "LeaveOnce"
        /\ \E g \in Named(e) : g.mode = e.mode /\ g.count - 1 = e.count /\ LeaveOnce(g)
     \/ /\ e.action = "Release"
@@ -112,7 +112,7 @@ MatchLease(e) ==
     \/ /\ e.action = "LeaseReleased"
        /\ \E l \in leases : l.session = e.session /\ l.secret \in e.secrets
        /\ UNCHANGED leases
-    \* Its time for a claim is over, or its claim was refused.
+    \* Its time for a claim is over, or its claim was rejected.
     \/ /\ e.action = "LeaseAbandoned"
        /\ \E l \in leases : l.session = e.session /\ l.claimBy # Never /\ (Passed(l.claimBy) \/ l.secret \in e.secrets)
        /\ UNCHANGED leases

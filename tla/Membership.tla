@@ -140,7 +140,7 @@ Meet(a, b) == a = b \/ (Accepts(a, b) /\ Accepts(b, a))
 \* The nodes that would vote for c.
 Supporters(c) == {q \in Voters(Latest(c)) \ lost : ~Before(log[c], log[q]) /\ Meet(c, q)}
 
-\* A node without a vote becomes a candidate when it refuses its vote to a shorter log that counts on it.
+\* A node without a vote becomes a candidate when it rejects its vote to a shorter log that counts on it.
 Candidate(c) ==
     /\ c \notin lost
     /\ \/ c \in Voters(Latest(c))

@@ -28,7 +28,7 @@
 (* watches are not modelled, nor are the grants that a restore loses.      *)
 (*                                                                         *)
 (* STANDS FOR. Packages api/routes and client/admin/federation, and the       *)
-(* engine's commands for them. The engine refuses a rival's drain until    *)
+(* engine's commands for them. The engine rejects a rival's drain until    *)
 (* the first one has lapsed.                                               *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
@@ -101,7 +101,7 @@ Issue(c, p) ==
     /\ DrawNumber(c)
     /\ issued' = [issued EXCEPT ![c][p] = NextNumber(c)]
 
-\* A drain refuses new requests, but the queue is still served.
+\* A drain rejects new requests, but the queue is still served.
 Grant(c, p) ==
     /\ Admits(c, p) \/ p \in busy[c] \/ (Mutant = "grantsWhileDraining" /\ Serves(c, p))
     /\ Issue(c, p)
@@ -175,7 +175,7 @@ CompareValues(c) ==
     /\ UNCHANGED << table, busy, value, drain, copied, tables, pages, issued, latest, lost, count >>
 
 \* The commit point. From now on, empty pages may delete the source's values.
-GiveRange(d) ==
+TransferRange(d) ==
     LET c == d.from
         route == [owner |-> d.to, number |-> NextNumber(c)]
         routes == [p \in Path |-> IF p \in d.range THEN route ELSE table[c].routes[p]]
@@ -240,7 +240,7 @@ Restore(c, backup) ==
     /\ lost' = lost \cup {p \in Path : Destroys(c, backup, p)}
     /\ UNCHANGED << pages, checked, issued, latest >>
 
-\* From now on, the cluster refuses tables that were read before. Its drain ends, because the target may
+\* From now on, the cluster rejects tables that were read before. Its drain ends, because the target may
 \* have lost the values. The news itself may be outdated.
 SetEpochs(c, epochs) ==
     /\ epochs # table[c].epochs
@@ -269,7 +269,7 @@ Next ==
     \/ \E c \in Cluster : ReadValues(c)
     \/ \E m \in pages : CopyValues(m)
     \/ \E c \in Cluster : CompareValues(c)
-    \/ \E d \in checked : GiveRange(d)
+    \/ \E d \in checked : TransferRange(d)
     \/ \E c \in Cluster : \E t \in tables : SetRoutes(c, t)
     \/ \E c \in Cluster : \E backup \in Backups(c) : Restore(c, backup)
     \/ \E c \in Cluster : \E epochs \in [Cluster -> 0..count.restores] : SetEpochs(c, epochs)

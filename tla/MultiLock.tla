@@ -10,7 +10,7 @@
 (* graph has an edge from each waiter to every holder with an incompatible *)
 (* lock, and to every incompatible request ahead in the queue.  If the new *)
 (* request closes a cycle, the youngest owner in the cycle is the victim   *)
-(* and is refused.  Scheme "wait-die": no owner waits for an older one.    *)
+(* and is rejected.  Scheme "wait-die": no owner waits for an older one.    *)
 (* The age of an owner is that of its first request since it last neither  *)
 (* held nor requested a lock.  A victim that retries keeps its age.        *)
 (*                                                                         *)
@@ -35,9 +35,9 @@ VARIABLES
     waiting,  \* queued requests
     asked,    \* the number of requests so far
     age,      \* by owner: the number of its first request, or 0
-    refused   \* the owners refused in the last step, with facts for the invariants
+    rejected   \* the owners rejected in the last step, with facts for the invariants
 
-vars == << holdings, waiting, asked, age, refused >>
+vars == << holdings, waiting, asked, age, rejected >>
 
 \* The possible requests: some locks, all in one mode.
 Requests == {{[lock |-> l, mode |-> m] : l \in L} :
@@ -52,7 +52,7 @@ Init ==
     /\ waiting = {}
     /\ asked = 0
     /\ age = [o \in Owners |-> 0]
-    /\ refused = {}
+    /\ rejected = {}
 
 AsHeld(w) == {[owner |-> w.owner, lock |-> x.lock, mode |-> x.mode] : x \in w.needs}
 
@@ -132,7 +132,7 @@ Asks(o, needs) ==
     /\ \A w \in waiting : w.owner # o
     /\ \A h \in holdings : h.owner = o => \A x \in needs : x.lock # h.lock
 
-\* Facts about a victim. Younger victims were refused before it.
+\* Facts about a victim. Younger victims were rejected before it.
 Left(v, V, W, a) == W \ {u \in V : a[u.owner] > a[v.owner]}
 Note(V, H, W, a) == {[who |-> v.owner, before |-> age[v.owner], now |-> a[v.owner],
     real |-> \E D \in SUBSET Owners : v.owner \in D /\ Deadlocked(D, H, Left(v, V, W, a)),
@@ -144,7 +144,7 @@ Decide(w, H, W, a, V) ==
     /\ Settle(H, W \ V)
     /\ asked' = asked + 1
     /\ age' = a
-    /\ refused' = Note(V, H, W, a)
+    /\ rejected' = Note(V, H, W, a)
 
 AcquireGranted(o, needs, p) ==
     /\ Asks(o, needs)
@@ -167,7 +167,7 @@ Release(o) ==
     /\ \A w \in waiting : w.owner # o
     /\ Settle({h \in holdings : h.owner # o}, waiting)
     /\ age' = [age EXCEPT ![o] = 0]
-    /\ refused' = {}
+    /\ rejected' = {}
     /\ UNCHANGED asked
 
 Next ==
@@ -192,13 +192,13 @@ NoWaiterForgotten == Grantable(holdings, waiting) = {}
 \* Every deadlock is detected: no owner waits forever, whatever the others do.
 NoDeadlock == ~AnyDeadlocked(holdings, waiting)
 
-\* No false deadlock is detected: in scheme "detect", every refused owner was in a
+\* No false deadlock is detected: in scheme "detect", every rejected owner was in a
 \* deadlock.
-NoDeadlockInvented == \A r \in refused : Scheme = "detect" => r.real
+NoDeadlockInvented == \A r \in rejected : Scheme = "detect" => r.real
 
-VictimIsTheYoungest == \A r \in refused : Scheme = "detect" => r.youngest
+VictimIsTheYoungest == \A r \in rejected : Scheme = "detect" => r.youngest
 
-\* A refused owner that retries keeps its age.
-AgeIsKept == \A r \in refused : r.before # 0 => r.now = r.before
+\* A rejected owner that retries keeps its age.
+AgeIsKept == \A r \in rejected : r.before # 0 => r.now = r.before
 
 =============================================================================

@@ -239,7 +239,7 @@ DecideExpire(n) ==
 
 ----------------------------------------------------------------------------
 (* Commit. An entry has the term in which it is committed. A decision of another term is
-   refused. *)
+   rejected. *)
 
 \* n's queue is not empty, and a majority supports n: no node was elected later, since that
 \* also needs a majority.
@@ -257,7 +257,7 @@ Fresh(n) == queue[n][1].term = term[n] \/ Mutant = "noTermCheck"
 
 \* The decision has no effect, because it is committed in another term than its own, or the
 \* session is over.
-CommitRefused(n) ==
+CommitRejected(n) ==
     /\ \/ ~Fresh(n)
        \/ ~session.alive /\ queue[n][1].kind # "take"
     /\ Committed(n)
@@ -319,7 +319,7 @@ InLeadershipDoes(n) ==
     \/ DecideExpire(n)
 
 Commit(n) ==
-    \/ CommitRefused(n)
+    \/ CommitRejected(n)
     \/ CommitTakeLeadership(n)
     \/ CommitSilent(n)
     \/ CommitAlive(n)

@@ -30,7 +30,7 @@ Match(e) ==
     \/ e.action = "CommitSilent" /\ CommitSilent(e.term, e.observed)
     \/ e.action = "CommitAlive" /\ CommitAlive(e.term)
     \/ e.action = "CommitExpire" /\ CommitExpire(e.term)
-    \/ e.action = "CommitRefused" /\ CommitRefused(e.term, e.at)
+    \/ e.action = "CommitRejected" /\ CommitRejected(e.term, e.at)
     \/ e.action = "Acknowledge" /\ Acknowledge(e.sent)
     \/ e.action = "CommitEnd" /\ CommitEnd
 

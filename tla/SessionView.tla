@@ -115,9 +115,9 @@ CommitExpire(term) ==
     /\ over' = now
     /\ UNCHANGED << now, leadership, logTime, since, last, silence >>
 
-\* A decision is refused if it is committed in another term than its own, or if the session
+\* A decision is rejected if it is committed in another term than its own, or if the session
 \* is over. The term of the commit may have no leadership yet.
-CommitRefused(term, committed) ==
+CommitRejected(term, committed) ==
     /\ committed >= leadership.term \/ state # "alive"
     /\ term # committed \/ state # "alive"
     /\ UNCHANGED vars
@@ -144,7 +144,7 @@ Next ==
     \/ \E term \in 1..MaxTerm : \E d \in 1..2 : CommitSilent(term, d)
     \/ \E term \in 1..MaxTerm : CommitAlive(term)
     \/ \E term \in 1..MaxTerm : CommitExpire(term)
-    \/ \E term \in 1..MaxTerm : \E committed \in 1..MaxTerm : CommitRefused(term, committed)
+    \/ \E term \in 1..MaxTerm : \E committed \in 1..MaxTerm : CommitRejected(term, committed)
     \/ \E s \in last + 1..now : Acknowledge(s)
     \/ CommitEnd
 

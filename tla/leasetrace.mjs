@@ -1,19 +1,19 @@
 // The part of locktrace.mjs that concerns leases. To LockEngine, a lease is a session with one owner
 // that never ends. LockTrace also checks the answers to its secret, and who has ended it.
 
-import { inTheWay, of, refusals } from './projection.mjs';
+import { blockers, of, rejections } from './projection.mjs';
 
 // These are engine.ClaimWithin and engine.ReceiptsKept in nanoseconds.
 export const claimWithin = 10e9;
 const receiptsKept = 30e9;
 
-// unknownLease stands for the number of a refused lease, which no answer has.
+// unknownLease stands for the number of a rejected lease, which no answer has.
 const unknownLease = -1;
 
 // Leases follows the leases of one log.
 export class Leases {
   #requests = new Map(); // the command that began each lease, by its number
-  #refused = new Map();  // the log time at which a secret found others in its way
+  #rejected = new Map();  // the log time at which a secret found others in its way
   #nonces = new Set();
 
   // requestOf returns the command that began a lease, or undefined for a session.
@@ -28,7 +28,7 @@ export class Leases {
 
   // answer returns the step for the answer to acquire-lease or extend-lease, or null.
   answer(command, result, now) {
-    if (result.kind === 'refused') return this.#refusal(command, result, now);
+    if (result.kind === 'rejected') return this.#rejection(command, result, now);
     const { session } = result;
     if (!this.#requests.has(session)) this.#requests.set(session, command);
     const about = { ...this.requestOf(session), session, owner: 1 };
@@ -42,18 +42,18 @@ export class Leases {
     return { about, action: 'LeaseExtended', more: { ...more, hold } };
   }
 
-  #refusal(command, result, now) {
-    if (!inTheWay.has(result.reason)) return of(refusals, result.reason, 'the refusal') && null;
-    if (now < (this.#refused.get(command.secret_hash) ?? -Infinity) + receiptsKept) return null; // a receipt has answered
-    this.#refused.set(command.secret_hash, now);
-    return { about: { ...command, session: unknownLease, owner: 1 }, action: 'AcquireRefused' };
+  #rejection(command, result, now) {
+    if (!blockers.has(result.reason)) return of(rejections, result.reason, 'the rejection') && null;
+    if (now < (this.#rejected.get(command.secret_hash) ?? -Infinity) + receiptsKept) return null; // a receipt has answered
+    this.#rejected.set(command.secret_hash, now);
+    return { about: { ...command, session: unknownLease, owner: 1 }, action: 'AcquireRejected' };
   }
 
   // cause returns the step that must precede the end of a grant or a wait, or null.
   cause(change, entry) {
     const secrets = (kind, answer) => new Set((entry.commands ?? [])
       .filter((c, i) => c.kind === kind && entry.results[i].kind === answer).map((c) => c.secret_hash));
-    if (change.reason === 'abandoned') return { action: 'LeaseAbandoned', more: { secrets: secrets('acquire-lease', 'refused') } };
+    if (change.reason === 'abandoned') return { action: 'LeaseAbandoned', more: { secrets: secrets('acquire-lease', 'rejected') } };
     if (!this.#requests.has(change.session) || !['released', 'cancelled'].includes(change.reason)) return null;
     return { action: 'LeaseReleased', more: { secrets: secrets('release-lease', 'done') } };
   }

@@ -3,7 +3,7 @@
 
 import { Gaps } from './gaps.mjs';
 import { Leases, claimWithin } from './leasetrace.mjs';
-import { beyond, elsewhere, ends, inTheWay, of, refusals, unknownIn, waitEnds } from './projection.mjs';
+import { beyond, elsewhere, ends, blockers, of, rejections, unknownIn, waitEnds } from './projection.mjs';
 
 export const name = 'LockTrace';
 export const base = 'LockEngine';
@@ -41,11 +41,11 @@ const place = (position) => Number(`${position}`.split('.')[1]);
 // request identifies a request. Retries have the same name.
 const request = (c) => `${c.session} ${c.sequence}`;
 
-const refusalOf = (about) => (about.kind === 'acquire' ? { about, action: 'AcquireRefused' }
-  : { about, action: 'ConvertRefused', more: { token: Number(about.token) } });
+const rejectionOf = (about) => (about.kind === 'acquire' ? { about, action: 'AcquireRejected' }
+  : { about, action: 'ConvertRejected', more: { token: Number(about.token) } });
 
 // asked returns the commands of an entry that request a lock, a conversion or an extension. answered maps the name
-// of the request and the position of the answer to the command. answers lists the steps that no change shows: refusals
+// of the request and the position of the answer to the command. answers lists the steps that no change shows: rejections
 // because of other holders or waiters, and answers about leases. Waits are found by request, because a new wait may end other
 // waits, or itself, before it is answered.
 function asked(entry, leases, now) {
@@ -57,8 +57,8 @@ function asked(entry, leases, now) {
       const step = leases.answer(command, result, now);
       if (step) answers.push({ ...step, at: place(result.position) });
     }
-    if (command.kind === 'acquire-lease' && result.kind === 'refused' && indexOf(result.position) === entry.index) {
-      // A refusal does not name the lease. If the lease has waited, its wait is the one that no earlier command explains.
+    if (command.kind === 'acquire-lease' && result.kind === 'rejected' && indexOf(result.position) === entry.index) {
+      // A rejection does not name the lease. If the lease has waited, its wait is the one that no earlier command explains.
       const wait = entry.changes?.find((c) => c.kind === 'queued' && !answered.has(request(c)) && !leases.requestOf(c.session));
       if (wait && place(wait.position) < place(result.position)) answered.set(request(wait), command);
     }
@@ -67,10 +67,10 @@ function asked(entry, leases, now) {
     answered.set(request(command), command);
     // The answer to a command that changes nothing has the position of the change before it.
     if (command.and && result.kind === 'granted') for (const g of [result.grant, ...result.and]) answered.set(`${g.since}`, command);
-    else if (result.kind !== 'refused') answered.set(`${result.position}`, answered.get(`${result.position}`) ?? command);
+    else if (result.kind !== 'rejected') answered.set(`${result.position}`, answered.get(`${result.position}`) ?? command);
     else if (indexOf(result.position) < entry.index) return; // a retry gets the earlier answer
-    else if (inTheWay.has(result.reason)) answers.push({ ...refusalOf(command), at: place(result.position) });
-    else of(refusals, result.reason, 'the refusal');
+    else if (blockers.has(result.reason)) answers.push({ ...rejectionOf(command), at: place(result.position) });
+    else of(rejections, result.reason, 'the rejection');
   });
   return { answered, answers };
 }
@@ -84,7 +84,7 @@ function keyChange(entry, c, action) {
   })[0];
 }
 
-// lastFirst reverses the waits of a namespace that end one directly after the other for lack of rights. LockEngine knows no rights.
+// lastFirst reverses the waits of a namespace that end one directly after the other for lack of permissions. LockEngine knows no permissions.
 // If the first of them left first, it would grant the second.
 function lastFirst(changes) {
   const barredIn = (c) => c?.kind === 'wait-ended' && c.reason === 'forbidden' && namespaceOf(c.path);

@@ -43,27 +43,27 @@ export const besideSessions = {
   'routes-set': 'the path-ownership oracle checks which cluster serves a path',
 };
 
-// A refusal because of other holders or waiters is a step of LockEngine.
-export const inTheWay = new Set(['held', 'upgrade-conflict']);
+// A rejection because of other holders or waiters is a step of LockEngine.
+export const blockers = new Set(['held', 'upgrade-conflict']);
 
-// Other refusals change nothing. Other specifications say when they are correct.
+// Other rejections change nothing. Other specifications say when they are correct.
 const retries = 'ExactlyOnce has it';
 const sessions = 'the session has ended, or belongs to another process';
 const deadlocks = 'MultiLock has it';
 const senseless = 'the request is invalid';
 const rules = 'it contradicts the policy of its namespace, which LockEngine does not know';
-const rights = 'the permissions oracle checks who may do what';
+const permissions = 'the permissions oracle checks who may do what';
 const leases = 'Lease has it';
 const routes = 'Move has it';
-export const refusals = {
-  'session-unknown': sessions, 'session-expired': sessions, 'not-yours': sessions,
+export const rejections = {
+  'session-unknown': sessions, 'session-expired': sessions, 'wrong-credential': sessions,
   'sequence-acknowledged': retries, 'sequence-window': retries, 'sequence-reused': retries, cancelled: retries,
   deadlock: deadlocks, died: deadlocks, order: deadlocks,
   'not-holder': senseless, conversion: senseless, 'already-waiting': senseless, invalid: senseless, version: senseless,
   'not-exclusive': senseless, 'no-grant': senseless, 'stale-term': 'SessionView has it',
   revoked: 'Revocation has it', 'resource-exhausted': 'limits are not modelled',
   permits: rules, 'namespace-in-use': rules, 'namespace-rules': rules,
-  forbidden: rights, lockout: rights, quota: rights,
+  forbidden: permissions, lockout: permissions, quota: permissions,
   'lease-unknown': leases, 'lease-ended': leases, 'timed-out': leases, 'secret-reused': leases,
   moved: routes, moving: routes, apart: routes, spread: routes, routes,
 };
@@ -89,7 +89,7 @@ export const beyond = {
 
 // The action that ends a grant, by the reason of the end.
 export const ends = {
-  released: 'Release', abandoned: 'Release', 'hold-ended': 'HoldEnds',
+  released: 'Release', abandoned: 'Release', 'hold-expired': 'HoldEnds',
   'session-expired': 'FreeGrant', 'session-ended': 'FreeGrant',
   revoked: 'Revoke', broken: 'Revoke', wounded: 'Revoke',
 };

@@ -23,7 +23,7 @@ function visible(action, was, is, unit) {
   const entry = apply(apply(was('queue'), node), 1);
   const term = apply(entry, 'term');
   switch (action) {
-    case 'CommitRefused': return decisions.has(apply(entry, 'kind')) ? [{ action, term, at: apply(was('term'), node) }] : [];
+    case 'CommitRejected': return decisions.has(apply(entry, 'kind')) ? [{ action, term, at: apply(was('term'), node) }] : [];
     case 'CommitSilent': return [{ action, term, observed: apply(entry, 'observed') }];
     default: return [{ action, term }, ...acknowledged];
   }
@@ -48,7 +48,7 @@ function viewer(constants, unit) {
     variables: module.variables,
     begin: playing([]).begin,
     // After a session has ended, only these events matter.
-    hears: (state, event) => state[over] === 'alive' || ['TimePasses', 'Acknowledge', 'CommitRefused'].includes(event.action),
+    hears: (state, event) => state[over] === 'alive' || ['TimePasses', 'Acknowledge', 'CommitRejected'].includes(event.action),
     // after returns the state after an event, or null if the event is not a step.
     after(state, event) {
       const key = JSON.stringify(event);

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { actionsOf, configurations, here, invariantsOf, moduleOf, modules, read, readModule, viewOf } from './specs.mjs';
 import { table } from './table.mjs';
 
-function refuse(why) {
+function reject(why) {
   console.error(why);
   process.exit(64);
 }
@@ -29,8 +29,8 @@ function options(args) {
     }
     chosen[name] = name === 'workers' ? Number(args[i + 1]) : args[i + 1];
   }
-  if (!(chosen.workers >= 1)) refuse('--workers: at least one must work');
-  if (chosen.only && !modules().includes(chosen.only)) refuse(`no module is called ${chosen.only}: there are ${modules().join(', ')}`);
+  if (!(chosen.workers >= 1)) reject('--workers: at least one must work');
+  if (chosen.only && !modules().includes(chosen.only)) reject(`no module is called ${chosen.only}: there are ${modules().join(', ')}`);
   return chosen;
 }
 

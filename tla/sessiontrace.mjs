@@ -14,12 +14,12 @@ const perMille = 1000;
 // the command was committed.
 function stepOf(command, result, session, at) {
   if (command.session !== session) return null;
-  const refused = result.kind === 'refused';
+  const rejected = result.kind === 'rejected';
   switch (command.kind) {
-    case 'silent': return refused ? { action: 'CommitRefused', term: command.term, at }
+    case 'unresponsive': return rejected ? { action: 'CommitRejected', term: command.term, at }
       : { action: 'CommitSilent', term: command.term, observed: command.observed_ns ?? 0 };
-    case 'alive': return { action: refused ? 'CommitRefused' : 'CommitAlive', term: command.term, at };
-    case 'expire-session': return { action: refused ? 'CommitRefused' : 'CommitExpire', term: command.term, at };
+    case 'alive': return { action: rejected ? 'CommitRejected' : 'CommitAlive', term: command.term, at };
+    case 'expire-session': return { action: rejected ? 'CommitRejected' : 'CommitExpire', term: command.term, at };
     default: return null; // see changed
   }
 }

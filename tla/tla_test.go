@@ -191,9 +191,9 @@ func TestEveryChangeHasItsPlace(t *testing.T) {
 	assert.Greater(t, found, 15, "the test looks at the wrong place")
 }
 
-// Every event that a history may have, and every refusal of the log, stands in
+// Every event that a history may have, and every rejection of the log, stands in
 // projection.mjs.
-func TestEveryEventAndRefusalHasItsPlace(t *testing.T) {
+func TestEveryEventAndRejectionHasItsPlace(t *testing.T) {
 	projection, found := read(t, "projection.mjs"), 0
 	for n := 1; n < 255; n++ {
 		for _, of := range []encoding.TextMarshaler{history.Kind(n), history.Reason(n)} {

@@ -25,15 +25,15 @@ const keyWith = (hold, until) => [header, entry({
   ],
 })];
 
-const refused = {
+const rejected = {
   'a key that is shortened': [keyWith(2, 3), 14, /TOO LITTLE/],
   'a key that gets another end than it asked for': [keyWith(2, 2), 10, /KeyHeld/],
   'an empty file': [[], 65, /not a history/],
   'a run without events': [[header], 14, /TOO LITTLE/],
   'an event that nobody knows': [[header, { kind: 'mystery' }], 65, /mystery/],
   'a change that nobody knows': [[header, entry({ changes: [{ ...lock, kind: 'grabbed', position: '1.1' }] })], 65, /grabbed/],
-  'a refusal that nobody knows': [[header, entry({
-    commands: [{ ...lock, kind: 'acquire' }], results: [{ kind: 'refused', reason: 'mood', position: '1.1' }],
+  'a rejection that nobody knows': [[header, entry({
+    commands: [{ ...lock, kind: 'acquire' }], results: [{ kind: 'rejected', reason: 'mood', position: '1.1' }],
   })], 65, /mood/],
   'a conversion that waits, beside one that changes nothing': [[header, entry({
     commands: [{ ...reader, kind: 'acquire' }, { ...writer, kind: 'acquire' }],
@@ -45,22 +45,22 @@ const refused = {
     results: [{ kind: 'queued', position: '2.1', waiter: 1 }, { kind: 'granted', position: '2.1' }],
     changes: [{ ...reader, kind: 'queued', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, until_ns: 6, position: '2.1' }],
   })], 14, /TOO LITTLE/],
-  'a conversion that waits, and is at once refused for a deadlock': [[header, entry({
+  'a conversion that waits, and is at once rejected for a deadlock': [[header, entry({
     commands: [{ ...reader, kind: 'acquire' }, { ...reader, owner: 2, kind: 'acquire' }],
     results: [{ kind: 'granted', position: '1.1' }, { kind: 'granted', position: '1.2' }],
     changes: [{ ...reader, kind: 'granted', token: 1, count: 1, position: '1.1' }, { ...reader, owner: 2, kind: 'granted', token: 2, count: 1, position: '1.2' }],
   }), entry({
     index: 2,
     commands: [{ ...reader, kind: 'convert', sequence: 1, mode: 'exclusive', token: 1, wait_ns: 5 }],
-    results: [{ kind: 'refused', position: '2.2', reason: 'deadlock' }],
+    results: [{ kind: 'rejected', position: '2.2', reason: 'deadlock' }],
     changes: [
       { ...reader, kind: 'queued', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, until_ns: 6, position: '2.1' },
       { ...reader, kind: 'wait-ended', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, reason: 'deadlock', position: '2.2' },
     ],
   })], 14, /TOO LITTLE/],
-  'a lease that waits, and is at once refused for a deadlock': [[header, entry({
+  'a lease that waits, and is at once rejected for a deadlock': [[header, entry({
     commands: [{ kind: 'acquire-lease', path: '/a', mode: 'exclusive', and: [{ path: '/b', mode: 'exclusive' }], wait_ns: -1 }],
-    results: [{ kind: 'refused', position: '1.2', reason: 'deadlock' }],
+    results: [{ kind: 'rejected', position: '1.2', reason: 'deadlock' }],
     changes: [
       { ...lock, kind: 'queued', sequence: 1, waiter: 1, position: '1.1' },
       { ...lock, kind: 'wait-ended', sequence: 1, waiter: 1, reason: 'deadlock', position: '1.2' },
@@ -141,8 +141,8 @@ const withLeases = (...steps) => [header, ...[
 const abandon = (at, what = { kind: 'wait-ended', session: 2, waiter: 1 }) => step(at, { kind: 'tick' }, { kind: 'done' }, { ...what, reason: 'abandoned' });
 const extend = (at, secret) => step(at, { kind: 'extend-lease', secret_hash: secret }, leased(20), { kind: 'extended', token: 1, until_ns: (at + 20) * second });
 const release = (at, secret) => step(at, { kind: 'release-lease', secret_hash: secret }, { kind: 'done' }, { kind: 'grant-ended', reason: 'released', token: 1 });
-const held = (at) => step(at, acquire('c'), { kind: 'refused', reason: 'held' });
-// A reader holds the lock. Another one waits only because of a writer, and both of these lose their rights.
+const held = (at) => step(at, acquire('c'), { kind: 'rejected', reason: 'held' });
+// A reader holds the lock. Another one waits only because of a writer, and both of these lose their permissions.
 const waiters = [{ session: 4, waiter: 2, mode: 'exclusive' }, { session: 5, waiter: 3, mode: 'shared' }];
 const barred = [
   abandon(10), release(11, 'a'),
@@ -152,9 +152,9 @@ const barred = [
   step(13, { kind: 'set-acl' }, { kind: 'done' }, ...waiters.map((w) => ({ kind: 'wait-ended', reason: 'forbidden', ...w }))),
 ];
 
-Object.assign(refused, {
+Object.assign(rejected, {
   'leases that keep the rules': [withLeases(held(1), abandon(10), extend(19, 'a'), release(21, 'a'), held(30)), 14, /TOO LITTLE/],
-  'a lease that is refused at a free lock': [withLeases(abandon(10), release(11, 'a'), held(12)), 10, /"AcquireRefused"/],
+  'a lease that is rejected at a free lock': [withLeases(abandon(10), release(11, 'a'), held(12)), 10, /"AcquireRejected"/],
   'a lease that is abandoned early': [withLeases(abandon(9)), 10, /"LeaseAbandoned"/],
   'a claimed lease that is abandoned': [withLeases(abandon(10), abandon(11, { kind: 'grant-ended', token: 1 })), 10, /"LeaseAbandoned"/],
   'an extension after the end': [withLeases(extend(20, 'a')), 10, /"Extend"/],
@@ -163,14 +163,14 @@ Object.assign(refused, {
   'a mistake after a value that goes with its grant': [withLeases(
     step(1, acquire('a'), leased(19), { kind: 'value-set', token: 1, value: { version: 2, grant: 1 } }), abandon(9)), 10, /"LeaseAbandoned"/],
   'a mistake in a namespace that was left out, and has been empty since': [withLeases(
-    step(1, { ...acquire('d'), and: [{ path: '/b', mode: 'shared' }] }, { kind: 'refused', reason: 'held' }),
-    held(2), abandon(10), release(11, 'a'), held(40)), 10, /after entry 6.*\n.*"AcquireRefused"/],
-  'two waiters that lose their rights at once': [withLeases(...barred), 14, /TOO LITTLE/],
-  'a mistake after two waiters have lost their rights': [withLeases(...barred, step(14, { ...acquire('f'), mode: 'shared' }, { kind: 'refused', reason: 'held' })), 10, /"AcquireRefused"/],
+    step(1, { ...acquire('d'), and: [{ path: '/b', mode: 'shared' }] }, { kind: 'rejected', reason: 'held' }),
+    held(2), abandon(10), release(11, 'a'), held(40)), 10, /after entry 6.*\n.*"AcquireRejected"/],
+  'two waiters that lose their permissions at once': [withLeases(...barred), 14, /TOO LITTLE/],
+  'a mistake after two waiters have lost their permissions': [withLeases(...barred, step(14, { ...acquire('f'), mode: 'shared' }, { kind: 'rejected', reason: 'held' })), 10, /"AcquireRejected"/],
   'a repetition that is told of too much time': [withLeases(step(1, acquire('a'), leased(20))), 10, /"LeaseClaimed"/],
 });
 
-for (const [what, [lines, code, says]] of Object.entries(refused)) {
+for (const [what, [lines, code, says]] of Object.entries(rejected)) {
   test(what, () => {
     const folder = mkdtempSync(join(tmpdir(), 'trace-'));
     const file = join(folder, 'history.jsonl');

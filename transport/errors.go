@@ -18,10 +18,10 @@ var (
 	ErrReset = errors.New("transport: stream reset")
 	// ErrUnreachable is returned by Dial if nothing answers at the address.
 	ErrUnreachable = errors.New("transport: unreachable")
-	// ErrRefused is returned by Dial if the peer answered but refused the connection, or if this
-	// side refused the peer. Reasons are a certificate of another authority and a different protocol.
+	// ErrRejected is returned by Dial if the peer answered but rejected the connection, or if this
+	// side rejected the peer. Reasons are a certificate of another CA and a different protocol.
 	// Retrying without a change is unlikely to help.
-	ErrRefused = errors.New("transport: refused")
+	ErrRejected = errors.New("transport: rejected")
 	// ErrBusy is returned by Dial if the peer cannot accept a connection now, because it is accepting
 	// too many others or closing. Retry after a pause, or dial another peer.
 	ErrBusy = errors.New("transport: busy")

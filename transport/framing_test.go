@@ -323,7 +323,7 @@ func TestFrameWriter_Fail(t *testing.T) {
 	require.ErrorIs(t, w.Close(t.Context()), cause)
 }
 
-func TestFrameWriter_RefusesWhatCannotBeFramed(t *testing.T) {
+func TestFrameWriter_RejectsWhatCannotBeFramed(t *testing.T) {
 	var out bytes.Buffer
 	w := transport.NewFrameWriter(&out, limit)
 	require.Error(t, w.TryEnqueueMessage(&lockstepv1.Hello{Cluster: "\xff"}))

@@ -17,7 +17,7 @@ type Network interface {
 	// port, and Listener.Addr returns it.
 	Listen(address string) (Listener, error)
 	// Dial connects to address. It returns when the peer is authenticated or ctx ends. Errors wrap
-	// ErrUnreachable, ErrBusy, ErrRefused or the context's error.
+	// ErrUnreachable, ErrBusy, ErrRejected or the context's error.
 	Dial(ctx context.Context, address string) (Conn, error)
 }
 

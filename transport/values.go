@@ -12,7 +12,7 @@ import (
 // the length is not enough. The largest access control list has about 42,000.
 const MaxValues = 48 << 10
 
-// DecodeRequest is like DecodeMessage for what a client has sent. It refuses a payload with more than MaxValues.
+// DecodeRequest is like DecodeMessage for what a client has sent. It rejects a payload with more than MaxValues.
 func DecodeRequest(payload []byte, m proto.Message) error {
 	if len(payload) > MaxValues && CountValues(payload, m.ProtoReflect().Descriptor()) > MaxValues {
 		return fmt.Errorf("%w: it has more than %d fields and list elements", ErrMalformed, MaxValues)

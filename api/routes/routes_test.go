@@ -21,7 +21,7 @@ func TestSlotIsThatOfRedisCluster(t *testing.T) {
 	require.Zero(t, Slot("/a"))
 }
 
-// paths has some paths in each namespace of drawRoute, and in one more.
+// paths has some paths in each namespace of generateRoute, and in one more.
 func paths() (all []string) {
 	for _, namespace := range []string{"/a", "/a-b", "/b", "/other"} {
 		all = append(all, namespace)
@@ -32,7 +32,7 @@ func paths() (all []string) {
 	return all
 }
 
-func drawRoute(t *rapid.T) Route {
+func generateRoute(t *rapid.T) Route {
 	r := Route{Number: rapid.Uint64Range(0, 9).Draw(t, "number")}
 	r.Cluster = []string{"x", "y"}[r.Number%2]
 	r.Prefix = rapid.SampledFrom([]string{Root, "/a", "/a-b", "/b"}).Draw(t, "prefix")
@@ -43,9 +43,9 @@ func drawRoute(t *rapid.T) Route {
 	return r
 }
 
-func drawRoutes(t *rapid.T) Routes {
+func generateRoutes(t *rapid.T) Routes {
 	all := Routes{{Range: Range{Prefix: Root}, Cluster: "x"}}
-	for _, r := range rapid.SliceOfN(rapid.Custom(drawRoute), 0, 6).Draw(t, "routes") {
+	for _, r := range rapid.SliceOfN(rapid.Custom(generateRoute), 0, 6).Draw(t, "routes") {
 		all = all.With(r)
 	}
 	return all
@@ -53,7 +53,7 @@ func drawRoutes(t *rapid.T) Routes {
 
 func TestProp_WithChangesOnlyItsRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		before, route := drawRoutes(t), drawRoute(t)
+		before, route := generateRoutes(t), generateRoute(t)
 		after := before.With(route)
 		require.NoError(t, after.validate())
 		for _, path := range paths() {
@@ -69,7 +69,7 @@ func TestProp_WithChangesOnlyItsRange(t *testing.T) {
 
 func TestProp_MergeTakesTheHigherNumberOfEachPath(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a, b := drawRoutes(t), drawRoutes(t)
+		a, b := generateRoutes(t), generateRoutes(t)
 		merged := a.Merge(b)
 		require.NoError(t, merged.validate())
 		require.Equal(t, merged, b.Merge(a))
@@ -83,7 +83,7 @@ func TestProp_MergeTakesTheHigherNumberOfEachPath(t *testing.T) {
 
 func TestProp_ChangeConcernsThePathsThatCameOrWent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		draw := func() *Table { return &Table{Cluster: "x", Confirmed: true, Routes: drawRoutes(t)} }
+		draw := func() *Table { return &Table{Cluster: "x", Confirmed: true, Routes: generateRoutes(t)} }
 		c := Change{draw(), draw()}
 		for _, prefix := range append(paths(), Root) {
 			want := slices.ContainsFunc(paths(), func(path string) bool {
@@ -94,7 +94,7 @@ func TestProp_ChangeConcernsThePathsThatCameOrWent(t *testing.T) {
 	})
 }
 
-func TestValidateRefusesMalformedTables(t *testing.T) {
+func TestValidateRejectsMalformedTables(t *testing.T) {
 	for name, spoil := range map[string]func(*Table){
 		"no root":           func(t *Table) { t.Routes = t.Routes[1:] },
 		"no routes":         func(t *Table) { t.Routes = nil },

@@ -42,9 +42,9 @@ func SecretHash(secret []byte) string {
 	return hex.EncodeToString(hash[:])
 }
 
-// answerOf converts an answer to its history form. The view is empty unless the answer is that of a
+// responseOf converts a response to its history form. The view is empty unless the response is that of a
 // read.
-func answerOf(f *lockstepv1.NodeFrame) (history.Result, history.View) {
+func responseOf(f *lockstepv1.NodeFrame) (history.Result, history.View) {
 	if r := resultOf(f); r.Kind != 0 {
 		return r, history.View{}
 	}

@@ -39,9 +39,9 @@ func TestRequestsBecomeCommands(t *testing.T) {
 
 func TestAnswersBecomeResultsOrViews(t *testing.T) {
 	read := history.Result{Kind: history.ResultView}
-	for text, want := range map[string]history.Answer{
-		`refusal {reason: REASON_HELD holder {token: 7}}`: {
-			Result: history.Result{Kind: history.ResultRefused, Reason: history.ReasonHeld, Grant: history.Grant{Token: 7}},
+	for text, want := range map[string]history.Response{
+		`rejection {reason: REASON_HELD holder {token: 7}}`: {
+			Result: history.Result{Kind: history.ResultRejected, Reason: history.ReasonHeld, Grant: history.Grant{Token: 7}},
 		},
 		`validated {held: true grant {token: 7} hold_remaining_ns: 5}`: {
 			Result: read,
@@ -54,8 +54,8 @@ func TestAnswersBecomeResultsOrViews(t *testing.T) {
 	} {
 		var f lockstepv1.NodeFrame
 		require.NoError(t, prototext.Unmarshal([]byte(text), &f))
-		var got history.Answer
-		got.Result, got.View = answerOf(&f)
+		var got history.Response
+		got.Result, got.View = responseOf(&f)
 		require.Equal(t, want, got, text)
 	}
 }

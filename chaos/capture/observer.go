@@ -47,10 +47,10 @@ func (o *Observer) Request(s clienthooks.Sending) {
 	})
 }
 
-// Answer records the answer to a request.
-func (o *Observer) Answer(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
-	result, view := answerOf(f)
-	o.record.Record(history.Answer{
+// Response records the response to a request.
+func (o *Observer) Response(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
+	result, view := responseOf(f)
+	o.record.Record(history.Response{
 		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Result: result, View: view,
 	})
 }

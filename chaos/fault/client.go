@@ -59,7 +59,7 @@ var clientKinds = []Kind{
 		Name: "zombie", Family: clientFamily, Needs: CanPause | CanTell, MinDuration: 3 * time.Second, Lasts: SpanPastTTL,
 		Tests: fencing,
 		Does:  "a client process is frozen past its TTL after it has checked its grant and before it acts on it",
-		Heals: "the process acts at once without another check, and only the fence can refuse the act",
+		Heals: "the process acts at once without another check, and only the fence can reject the act",
 		takes: []parameter{anyClient},
 		begin: func(in *Injection, v values) error { return in.one(v.client, in.liveClients(), in.bury) },
 	},

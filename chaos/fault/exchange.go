@@ -8,7 +8,7 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// Exchanges replaces the disks of nodes, and starts processes that the cluster must refuse.
+// Exchanges replaces the disks of nodes, and starts processes that the cluster must reject.
 type Exchanges interface {
 	// CopyDisk copies the current contents of a node's disk, replacing the previous copy. Needs
 	// CanExchange.

@@ -63,7 +63,7 @@ var identityKinds = []Kind{
 		Tests: copiesDoNotVote,
 		Does:  "a minority of the voters lose all data and return with their configuration",
 		Heals: "the new disks replace the old ones if the cluster can be asked for that",
-		takes: []parameter{disks, refused},
+		takes: []parameter{disks, rejected},
 		begin: wipedMinority,
 	},
 	{
@@ -145,7 +145,7 @@ func (in *Injection) whenUndisturbed(do func()) {
 // can tell the copy from the node's own disk.
 func (in *Injection) whenCopyDetectable(node string, do func()) {
 	in.whenUndisturbed(func() {
-		if !in.ongoing.takesPart(node) {
+		if !in.ongoing.hasJoined(node) {
 			in.after(undisturbedPoll, func() { in.whenCopyDetectable(node, do) })
 			return
 		}
@@ -297,7 +297,7 @@ func wipedMinority(in *Injection, v values) error {
 	if len(wiped) == 0 {
 		return errNoVictim
 	}
-	if v.refused || !in.ongoing.can.Has(CanReplace) {
+	if v.rejected || !in.ongoing.can.Has(CanReplace) {
 		return nil
 	}
 	in.healing = append(in.healing, func() {

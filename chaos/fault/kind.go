@@ -101,7 +101,7 @@ func Kinds() []Kind { return slices.Clone(kinds) }
 
 var kinds = withEvents(slices.Concat(
 	partitionKinds(), linkKinds, reachKinds, processKinds, diskKinds, clockKinds,
-	memberKinds, restoreKinds, successorKinds, identityKinds, clientKinds, rightsKinds, deposeKinds, federationKinds,
+	memberKinds, restoreKinds, successorKinds, identityKinds, clientKinds, permissionsKinds, deposeKinds, federationKinds,
 ))
 
 // named returns the kind with that name, or false.

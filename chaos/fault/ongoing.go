@@ -241,12 +241,12 @@ func (o *Ongoing) leave(node string) {
 	o.removed[node] = true
 }
 
-// takesPart reports whether the cluster remembers a node's current process. Until then, a copy of
+// hasJoined reports whether the cluster remembers a node's current process. Until then, a copy of
 // the node's disk is complete and may replace the original.
-func (o *Ongoing) takesPart(node string) bool {
+func (o *Ongoing) hasJoined(node string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return !o.removed[node] && slices.ContainsFunc(o.target.Nodes(), func(n NodeState) bool { return n.Name == node && n.TakesPart })
+	return !o.removed[node] && slices.ContainsFunc(o.target.Nodes(), func(n NodeState) bool { return n.Name == node && n.HasJoined })
 }
 
 // born records that a node has been asked to join: it runs and may be a member.

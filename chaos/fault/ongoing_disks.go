@@ -73,7 +73,7 @@ func (o *Ongoing) soundLocked(node string) bool {
 	return !o.lost[node] && !o.retired[node] && !o.contents.held(node)
 }
 
-// fragile registers a process that the cluster can refuse only while no other fault affects a node.
+// fragile registers a process that the cluster can reject only while no other fault affects a node.
 // The cluster cannot detect a disk copy if no reachable node remembers the original, and a node
 // with a wiped disk may join another cluster. Therefore end is called before any other fault takes
 // effect, with the mutex of ongoing held.

@@ -22,12 +22,12 @@ type values struct {
 	sense                              sense
 	unsynced                           Unsynced
 	how                                ending
-	rights                             rights
+	permissions                        permissions
 	mover                              Mover
 	// clients means that a partition also separates clients from nodes. Otherwise they reach every node.
 	clients bool
-	// refused means that the cluster accepts no new disk in place of an old one.
-	refused bool
+	// rejected means that the cluster accepts no new disk in place of an old one.
+	rejected bool
 	// forgotten means that the operator forgets to erase a disk.
 	forgotten bool
 	// never drops the messages from voters to the old leader as soon as another node leads.
@@ -46,7 +46,7 @@ func allNodes(v *values) planfield.Field    { return planfield.Yes("all", &v.all
 func forgotten(v *values) planfield.Field   { return planfield.Yes("forgotten", &v.forgotten) }
 func fresh(v *values) planfield.Field       { return planfield.Yes("fresh", &v.fresh) }
 func never(v *values) planfield.Field       { return planfield.Yes("never", &v.never) }
-func refused(v *values) planfield.Field     { return planfield.Yes("refused", &v.refused) }
+func rejected(v *values) planfield.Field    { return planfield.Yes("rejected", &v.rejected) }
 func torn(v *values) planfield.Field        { return planfield.Yes("torn", &v.torn) }
 func withClients(v *values) planfield.Field { return planfield.Yes("clients", &v.clients) }
 

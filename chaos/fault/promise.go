@@ -41,7 +41,7 @@ var (
 		"to, and before it stops."}
 	stopsInTime = Promise{13, "protocol-rules", "A node on a healthy machine stops within its stop timeout, after " +
 		"its gateways have closed."}
-	waitersAreServed = Promise{14, "liveness", "Every waiter is granted or refused, provided that holders release " +
+	waitersAreServed = Promise{14, "liveness", "Every waiter is granted or rejected, provided that holders release " +
 		"their locks, or die and lose them (12)."}
 	keyOpensNothing = Promise{16, "single-history", "the key of a node that is not a member opens nothing"}
 	notOutvoted     = Promise{18, "single-history", "If the member list of new nodes names a member of a running " +
@@ -54,11 +54,11 @@ var (
 	changeIsCommitted = Promise{18, "protocol-rules", "A change of members is committed before its request succeeds."}
 	noTokenRepeats    = Promise{20, "fencing", "A restore repeats no token."}
 	oneRestoreServes  = Promise{20, "single-history", "So if several nodes were restored, at most one of them ever serves."}
-	wholeBackup       = Promise{21, "protocol-rules", "A backup is whole or refused. It contains everything that was " +
+	wholeBackup       = Promise{21, "protocol-rules", "A backup is whole or rejected. It contains everything that was " +
 		"acknowledged before it began."}
-	withinRights   = Promise{22, "permissions", "Nobody acts beyond their rights."}
-	oneOwner       = Promise{23, "path-ownership", "In a federation, at most one cluster serves a path."}
-	heldLocksStay  = Promise{23, "path-ownership", "a held lock never moves"}
-	confirmedByAll = Promise{23, "path-ownership", "A restored or wiped cluster serves no path until it has the " +
+	withinPermissions = Promise{22, "permissions", "Nobody acts beyond their permissions."}
+	oneOwner          = Promise{23, "path-ownership", "In a federation, at most one cluster serves a path."}
+	heldLocksStay     = Promise{23, "path-ownership", "a held lock never moves"}
+	confirmedByAll    = Promise{23, "path-ownership", "A restored or wiped cluster serves no path until it has the " +
 		"tables of all others."}
 )

@@ -23,7 +23,7 @@ var successorKinds = []Kind{
 		Name: "failed-transfer", Family: membership, Needs: CanTransfer | CanCut, MinDuration: 2 * time.Second, Often: true,
 		when:  threeVoters,
 		Tests: deadClientsExpire,
-		Does:  "the leader is asked to give way to a voter that it has just lost, so Raft refuses entries and the leadership goes on",
+		Does:  "the leader is asked to give way to a voter that it has just lost, so Raft rejects entries and the leadership goes on",
 		Heals: "the leader reaches that voter again",
 		begin: failedTransfer,
 	},
@@ -35,7 +35,7 @@ var successorKinds = []Kind{
 			"and then all messages from the leader are lost, so it still receives answers while another leader is elected",
 		Heals: "the leader reaches the voters again",
 		takes: []parameter{slowness},
-		begin: lateAnswers,
+		begin: lateResponses,
 	},
 	{
 		Name: "late-decisions", Family: membership, Needs: CanTransfer | CanPreempt, MinDuration: 500 * time.Millisecond,
@@ -102,7 +102,7 @@ func failedTransfer(in *Injection, _ values) error {
 	return nil
 }
 
-func lateAnswers(in *Injection, v values) error {
+func lateResponses(in *Injection, v values) error {
 	leader, others, err := in.rivals()
 	if err != nil {
 		return err

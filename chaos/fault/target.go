@@ -63,8 +63,8 @@ type NodeState struct {
 	Member, Voter bool
 	// Applied is the index that the node's engine has applied, as far as known.
 	Applied uint64
-	// TakesPart means that the other nodes have admitted the current process and remember it.
-	TakesPart bool
+	// HasJoined means that the other nodes have admitted the current process and remember it.
+	HasJoined bool
 }
 
 // ClientState is the state of a client process.

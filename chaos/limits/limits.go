@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Bound is a limit, or the size of a buffer.
-type Bound struct {
+// Limit is a limit, or the size of a buffer.
+type Limit struct {
 	// Package is the directory that declares Name.
 	Package, Name string
 	// Min and Max are the range of its tiny values. A healthy cluster must work with each of them.
@@ -21,19 +21,19 @@ type Bound struct {
 }
 
 // String returns the name of the bound in plans, such as "tcp.maxPayload".
-func (b Bound) String() string { return path.Base(b.Package) + "." + b.Name }
+func (b Limit) String() string { return path.Base(b.Package) + "." + b.Name }
 
 // Values has a value for each of All. 0 stands for that of production.
 type Values [len(All)]int
 
 // Or returns the value of the named bound, or usual if it has none. It panics if there is no such bound.
 func (v *Values) Or(name string, usual int) int {
-	i := slices.IndexFunc(All[:], func(b Bound) bool { return b.String() == name })
+	i := slices.IndexFunc(All[:], func(b Limit) bool { return b.String() == name })
 	return cmp.Or(v[i], usual)
 }
 
 // All lists the bounds. It does not change.
-var All = [...]Bound{
+var All = [...]Limit{
 	{Package: "client", Name: "opsQueue", Min: 16, Max: 512},
 	{Package: "client", Name: "smallQueue", Min: 256, Max: 1024},
 	{Package: "client", Name: "maxOutstanding", Min: 1, Max: 8, Type: "uint64"},

@@ -51,7 +51,7 @@ func TestFaultsBeginAtEvents(t *testing.T) {
 					got = append(got, fmt.Sprint(target.Now(), " ", f.Edge))
 				}))
 				report(n, c.events...)
-				assert.NoError(t, n.Play(context.Background()))
+				assert.NoError(t, n.Orchestrate(context.Background()))
 				assert.Equal(t, c.want, got)
 				fired := len(c.want) / 2
 				assert.Equal(t, []Tally{{Kind: p.Faults[0].Kind(), Planned: 1, Fired: fired, Missed: 1 - fired}}, n.Tallies())

@@ -56,7 +56,7 @@ func (f *fake) Crash(name string, unsynced fault.Unsynced) error {
 	defer f.mu.Unlock()
 	running, paused := f.process(name)
 	err := f.do(unsynced == 0, "crash %s %v", name, unsynced)
-	f.unheard[name] = *running && !f.takesPart(name)
+	f.unheard[name] = *running && !f.hasJoined(name)
 	*running, *paused = false, false
 	return err
 }

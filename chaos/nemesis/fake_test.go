@@ -191,7 +191,7 @@ func (f *fake) Nodes() []fault.NodeState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for name, n := range f.nodes {
-		n.TakesPart, n.Applied = f.takesPart(name), 1
+		n.HasJoined, n.Applied = f.hasJoined(name), 1
 		if f.exchanged[name] != 0 || f.Now() < f.catchesUp[name] {
 			n.Applied = 0
 		}
@@ -199,9 +199,9 @@ func (f *fake) Nodes() []fault.NodeState {
 	return sorted(f.nodes, func(n fault.NodeState) string { return n.Name })
 }
 
-// takesPart reports whether enough time has passed since a node's restart for the others to admit
+// hasJoined reports whether enough time has passed since a node's restart for the others to admit
 // it.
-func (f *fake) takesPart(node string) bool {
+func (f *fake) hasJoined(node string) bool {
 	at, again := f.started[node]
 	return !again || f.Now()-at >= time.Second
 }

@@ -55,7 +55,7 @@ func playOne(t *testing.T, kind fault.Kind, seed uint64) {
 		during = append(during, strings.Join(target.damage(), "; "))
 	}))
 	report(n, 0, 0, 0, 0, 0, kind.On)
-	require.NoError(t, n.Play(context.Background()))
+	require.NoError(t, n.Orchestrate(context.Background()))
 	core, err := n.Heal(context.Background())
 	require.NoError(t, err)
 	require.NotEmpty(t, core.Nodes)
@@ -74,7 +74,7 @@ func playOne(t *testing.T, kind fault.Kind, seed uint64) {
 		return // these faults are permanent
 	}
 	assert.Empty(t, target.damage(), "it heals: %v", target.log)
-	if kind.MinDuration > 0 && kind.Family != "membership" && !kind.Among([]string{"drop-connections", "shape=swizzle", "rights"}) {
+	if kind.MinDuration > 0 && kind.Family != "membership" && !kind.Among([]string{"drop-connections", "shape=swizzle", "permissions"}) {
 		assert.NotEmpty(t, during[0], "there is something to see while it lasts")
 	}
 }
@@ -89,7 +89,7 @@ func TestKindsNeedWhatTheyUse(t *testing.T) {
 			n := New(plan.Plan{Settings: roomy(), Faults: []plan.Fault{
 				{ID: 1, On: kind.On, For: max(kind.MinDuration, time.Second), What: fault.New(kind.Name)},
 			}}, target, recorder(func(history.Event) { t.Error("it fired") }))
-			require.NoError(t, n.Play(context.Background()))
+			require.NoError(t, n.Orchestrate(context.Background()))
 			assert.False(t, target.touched())
 			assert.Equal(t, []Tally{{Kind: kind.Name, Planned: 1, Unable: 1}}, n.Tallies())
 		})
@@ -108,7 +108,7 @@ func TestNobodyToAffect(t *testing.T) {
 			n := New(plan.Plan{Settings: settings, Faults: []plan.Fault{
 				{ID: 1, On: kind.On, For: max(kind.MinDuration, time.Second), What: fault.New(kind.Name)},
 			}}, target, recorder(func(history.Event) {}))
-			require.NoError(t, n.Play(context.Background()))
+			require.NoError(t, n.Orchestrate(context.Background()))
 			tally := n.Tallies()[0]
 			assert.Equal(t, 1, tally.Fired+tally.Missed)
 			if tally.Missed > 0 {

@@ -43,7 +43,7 @@ func TestPairingIsNoticed(t *testing.T) {
 			n := New(plan.Plan{Settings: plan.DefaultSettings(), Faults: []plan.Fault{
 				{ID: 1, At: time.Second, For: time.Second, What: fault.New("partition shape=isolate")},
 			}}, c.target(target), recorder(func(history.Event) {}))
-			assert.NoError(t, n.Play(context.Background()))
+			assert.NoError(t, n.Orchestrate(context.Background()))
 		})
 		require.Equal(t, c.noticed, len(target.damage())+len(target.wrong) > 0, name)
 	}

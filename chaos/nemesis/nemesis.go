@@ -66,10 +66,10 @@ func New(p plan.Plan, target fault.Target, record history.Recorder, others ...fa
 	return n
 }
 
-// Play runs the safety phase with its faults. It returns nil when the plan's Duration has passed,
+// Orchestrate runs the safety phase with its faults. It returns nil when the plan's Duration has passed,
 // the cause if ctx ends earlier, or the first error of the target that means that the run is
 // broken.
-func (n *Nemesis) Play(ctx context.Context) error {
+func (n *Nemesis) Orchestrate(ctx context.Context) error {
 	n.begun = n.target.Now()
 	end := n.plan.Settings.Duration
 	for _, f := range n.plan.Faults {

@@ -32,7 +32,7 @@ func played(t *testing.T, text string, change func(*fake), then func(*fake, *Nem
 			change(target)
 		}
 		n = New(p, target, recorder(func(e history.Event) { news = append(news, e.(history.Fault)) }))
-		err = n.Play(context.Background())
+		err = n.Orchestrate(context.Background())
 		if err == nil && then != nil {
 			then(target, n)
 		}
@@ -210,7 +210,7 @@ func TestTargetThatFailsEndsTheRun(t *testing.T) {
 				target := newFake(p.Settings, 0)
 				target.fail = c.fail
 				n := New(p, target, recorder(func(history.Event) {}))
-				assert.ErrorIs(t, n.Play(c.ctx), c.want)
+				assert.ErrorIs(t, n.Orchestrate(c.ctx), c.want)
 			})
 		})
 	}
@@ -281,7 +281,7 @@ func playDrawn(t *testing.T, p plan.Plan) (o outcome) {
 			events = append(events, fault.Event(1+random.Mix(p.Seed+i)%uint64(fault.EventRemoval)))
 		}
 		report(n, events...)
-		if err := n.Play(context.Background()); err != nil {
+		if err := n.Orchestrate(context.Background()); err != nil {
 			wrong("play: %v", err)
 		}
 		for _, y := range n.Tallies() {
@@ -301,7 +301,7 @@ func playDrawn(t *testing.T, p plan.Plan) (o outcome) {
 
 // A disk may begin to fail while its node is paused. The node notices when it resumes.
 func TestNodeIsPausedWhileItsDiskFails(t *testing.T) {
-	require.Empty(t, playDrawn(t, plan.Draw(0xae26, plan.Limits{Transport: plan.Auto})).wrong)
+	require.Empty(t, playDrawn(t, plan.Generate(0xae26, plan.Limits{Transport: plan.Auto})).wrong)
 }
 
 // The cluster cannot detect an old copy of a disk until it has heard from the process that was
@@ -348,7 +348,7 @@ func TestRotSparesANodeWithAnotherDisk(t *testing.T) {
 // fault that began has healed or is still there at the end, and that the core is sound.
 func TestProp_DrawnFaultsPairUp(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		p := plan.Draw(rapid.Uint64().Draw(r, "seed"), plan.Limits{Transport: plan.Auto})
+		p := plan.Generate(rapid.Uint64().Draw(r, "seed"), plan.Limits{Transport: plan.Auto})
 		o := playDrawn(t, p)
 		require.Empty(r, o.wrong)
 		for _, d := range o.target.damage() {
@@ -372,7 +372,7 @@ func TestProp_DrawnFaultsPairUp(t *testing.T) {
 	})
 }
 
-// halting is a target whose only node halts when the operator first tries to give all rights back.
+// halting is a target whose only node halts when the operator first tries to give all permissions back.
 type halting struct {
 	*fake
 	halted bool
@@ -392,8 +392,8 @@ func (h *halting) Govern(ctx context.Context, list fault.AccessList) error {
 	return h.fake.Govern(ctx, list)
 }
 
-func TestRightsReturnAlthoughANodeHaltsAtTheHealing(t *testing.T) {
-	p, err := plan.Parse("plan 2\nset duration=5s\nset voters=1\nfault 1 at=1s for=1h rights who=client may=acquire at=/a all=nothing")
+func TestPermissionsReturnAlthoughANodeHaltsAtTheHealing(t *testing.T) {
+	p, err := plan.Parse("plan 2\nset duration=5s\nset voters=1\nfault 1 at=1s for=1h permissions who=client may=acquire at=/a all=nothing")
 	require.NoError(t, err)
 	bubble(t, func() {
 		target := &halting{fake: newFake(p.Settings, 0)}

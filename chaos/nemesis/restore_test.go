@@ -25,7 +25,7 @@ func restoredAfter(t *testing.T, before string, lasts time.Duration) (*fake, []s
 		{ID: 1, At: time.Second, For: lasts, What: fault.New(before)},
 		{ID: 2, At: 10 * time.Second, What: fault.New("restore")},
 	}}, target, recorder(func(history.Event) {}))
-	require.NoError(t, n.Play(context.Background()))
+	require.NoError(t, n.Orchestrate(context.Background()))
 	target.check(t)
 	i := slices.IndexFunc(target.log, func(call string) bool { return strings.Contains(call, " restore ") })
 	tally := n.Tallies()[slices.IndexFunc(n.Tallies(), func(one Tally) bool { return one.Kind == "restore" })]

@@ -43,7 +43,7 @@ func (o Outcome) Quiet() bool {
 // that the run itself is broken.
 func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome) error) (o Outcome, err error) {
 	n.record.Record(history.Phase{Name: history.PhaseSafety, GrantWithin: n.plan.Settings.GrantWithin})
-	if err := n.Play(ctx); err != nil {
+	if err := n.Orchestrate(ctx); err != nil {
 		return o, err
 	}
 	o.Core, err = n.Heal(ctx)

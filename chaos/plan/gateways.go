@@ -14,7 +14,7 @@ type HTTPSession struct {
 	// Wait and Keep are as in Acquire.
 	Wait, Keep time.Duration
 	Times      int
-	// Follows keeps a Follow stream open. Repeats sends each request again after its answer, to the next node.
+	// Follows keeps a Follow stream open. Repeats sends each request again after its response, to the next node.
 	Follows, Repeats bool
 	// Abandons lets the session expire with its first grant.
 	Abandons bool

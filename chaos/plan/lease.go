@@ -29,7 +29,7 @@ type Lease struct {
 	IdempotencyKeys bool
 	// NoSecret lets the node generate the secret of an HTTP request without that header. Such a request cannot be repeated.
 	NoSecret bool
-	// Repeats sends each HTTP request again after its answer. The Go client extends the lease once more, during its release.
+	// Repeats sends each HTTP request again after its response. The Go client extends the lease once more, during its release.
 	Repeats bool
 }
 
@@ -39,7 +39,7 @@ type Inherit struct {
 	HTTP bool
 }
 
-// Reuse sends requests with the secret of the worker's last lease, whose locks others may have by now. It acts on no answer.
+// Reuse sends requests with the secret of the worker's last lease, whose locks others may have by now. It acts on no response.
 type Reuse struct{ Acquire, Extend, Release, HTTP bool }
 
 func (a *Lease) fields() []planfield.Field {
@@ -68,6 +68,7 @@ func (a *Inherit) fields() []planfield.Field {
 
 func (a *Reuse) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Yes("acquire", &a.Acquire), planfield.Yes("extend", &a.Extend), planfield.Yes("release", &a.Release), planfield.Yes("http", &a.HTTP),
+		planfield.Yes("acquire", &a.Acquire), planfield.Yes("extend", &a.Extend), planfield.Yes("release", &a.Release),
+		planfield.Yes("http", &a.HTTP),
 	}
 }

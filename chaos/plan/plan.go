@@ -275,18 +275,18 @@ func (p Plan) Validate() error {
 		}
 	}
 	seen := map[string]bool{}
-	refuseTwice := func(name string) {
+	rejectTwice := func(name string) {
 		if seen[name] {
 			problems = append(problems, fmt.Errorf("%w: %s appears twice", ErrInvalid, name))
 		}
 		seen[name] = true
 	}
 	for _, w := range p.Workers {
-		refuseTwice("worker " + w.FullName())
+		rejectTwice("worker " + w.FullName())
 	}
 	for _, d := range p.decisions() {
 		if d.of == inClocks || d.of == inNamespaces || d.of == inFaults {
-			refuseTwice(d.head)
+			rejectTwice(d.head)
 		}
 	}
 	return errors.Join(problems...)

@@ -22,7 +22,7 @@ func genPlan() *rapid.Generator[Plan] {
 				if rapid.Bool().Draw(t, "said "+f.Name) {
 					text := f.Some(rapid.Uint64().Draw(t, f.Name))
 					if err := f.Set(text); err != nil {
-						t.Fatalf("%s=%s is drawn and refused: %v", f.Name, text, err)
+						t.Fatalf("%s=%s is drawn and rejected: %v", f.Name, text, err)
 					}
 				}
 			}

@@ -115,7 +115,7 @@ func (p Plan) Hierarchical(path string) bool {
 }
 
 // Resolves reports whether the service always resolves deadlocks in the namespace of path, by
-// refusing one of the owners or asking it to release its locks.
+// rejecting one of the owners or asking it to release its locks.
 func (p Plan) Resolves(path string) bool {
 	own, others := Deadlocks(0), Deadlocks(0)
 	for _, t := range p.Namespaces {

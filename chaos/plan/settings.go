@@ -94,9 +94,9 @@ type Settings struct {
 	DeferSearches bool
 
 	// Connections and the following settings configure the clients.
-	Connections                                 int
-	DialTimeout, RequestTimeout, SilenceTimeout time.Duration
-	BackoffMin, BackoffMax                      time.Duration
+	Connections                                  int
+	DialTimeout, RequestTimeout, ResponseTimeout time.Duration
+	BackoffMin, BackoffMax                       time.Duration
 	// TTL and Grace apply to sessions whose step states none.
 	TTL   time.Duration
 	Grace Grace

@@ -100,7 +100,7 @@ func (s *Settings) commonFields() []planfield.Field {
 		planfield.Count("connections", &s.Connections, 1, 8, 1),
 		planfield.Duration("dial-timeout", &s.DialTimeout, 100*ms, minute, 3*sec),
 		planfield.Duration("request-timeout", &s.RequestTimeout, 0, minute, 10*sec),
-		planfield.Duration("silence-timeout", &s.SilenceTimeout, 100*ms, minute, sec),
+		planfield.Duration("silence-timeout", &s.ResponseTimeout, 100*ms, minute, sec),
 		planfield.Duration("backoff-min", &s.BackoffMin, ms, 200*ms, 20*ms),
 		planfield.Duration("backoff-max", &s.BackoffMax, 200*ms, minute, 2*sec),
 		ttl("ttl", &s.TTL, 10*sec),

@@ -34,7 +34,7 @@ func needing(lines ...string) func(context.Context, Plan) bool {
 func TestShrinkFindsWhatIsNeeded(t *testing.T) {
 	testenv.Slow(t, "shrinks large plans")
 	for seed := range uint64(6) {
-		p := Draw(seed, Limits{})
+		p := Generate(seed, Limits{})
 		lines := p.Decisions()
 		r := rand.New(rand.NewPCG(seed, 1))
 		var needed []string
@@ -104,7 +104,7 @@ func TestShrinkSimplifiesValues(t *testing.T) {
 
 func TestShrinkKeepsItsBudget(t *testing.T) {
 	testenv.Slow(t, "shrinks large plans")
-	p := Draw(3, Limits{})
+	p := Generate(3, Limits{})
 	var runs atomic.Int64
 	told := 0
 	fails := func(_ context.Context, p Plan) bool {
@@ -132,7 +132,7 @@ func TestShrinkKeepsItsBudget(t *testing.T) {
 
 // TestShrinkDoesNotDependOnParallelism checks the resulting plan; the number of runs may differ.
 func TestShrinkDoesNotDependOnParallelism(t *testing.T) {
-	p := Draw(5, Limits{})
+	p := Generate(5, Limits{})
 	lines := p.Decisions()
 	fails := needing(lines[3]+"\n", lines[len(lines)/2]+"\n")
 	one := Shrink(t.Context(), p, fails, Budget{Runs: 5000})

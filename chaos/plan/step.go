@@ -139,7 +139,7 @@ type Read struct {
 // Release releases the newest grant that was kept by EndKeep, or all of them.
 type Release struct {
 	All bool
-	// Timeout bounds the wait for the answer; 0 means no bound.
+	// Timeout bounds the wait for the response; 0 means no bound.
 	Timeout time.Duration
 }
 
@@ -265,7 +265,8 @@ func (a *Burst) fields() []planfield.Field {
 		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
 		bound("wait", &a.Wait, Forever),
 		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
-		planfield.Yes("apart", &a.Apart), planfield.Yes("ends", &a.Ends), planfield.Yes("ranked", &a.Ranked), planfield.Yes("one-handle", &a.OneHandle),
+		planfield.Yes("apart", &a.Apart), planfield.Yes("ends", &a.Ends), planfield.Yes("ranked", &a.Ranked),
+		planfield.Yes("one-handle", &a.OneHandle),
 	}
 }
 

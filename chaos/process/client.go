@@ -170,12 +170,12 @@ func (s *session) line(line []byte) {
 // hear handles a request of the process.
 func (s *session) hear(say agent.Request) {
 	board := &s.client.world.board
-	answer := agent.Answer{ID: say.ID}
+	response := agent.Response{ID: say.ID}
 	switch {
 	case say.Publish != nil:
 		board.Publish(say.Publish.Worker, say.Publish.Credential)
 	case say.Find != "":
-		answer.Credential, answer.Found = board.Find(say.Find)
+		response.Credential, response.Found = board.Find(say.Find)
 	case say.Act != nil:
 		s.decide(say.ID, *say.Act)
 	case say.Still:
@@ -191,10 +191,10 @@ func (s *session) hear(say agent.Request) {
 		s.done = true
 		return
 	}
-	s.tell(encoded(agent.Message{Answer: &answer}))
+	s.tell(encoded(agent.Message{Response: &response}))
 }
 
-// decide lets the guarded resource accept or refuse a write, and records the result at the moment
+// decide lets the guarded resource accept or reject a write, and records the result at the moment
 // of the decision.
 func (s *session) decide(id uint64, e history.Act) {
 	w := s.client.world

@@ -60,7 +60,7 @@ func Fit(p plan.Plan) plan.Plan {
 	s.StopTimeout = 5 * time.Second
 	s.Connections = drawn.Connections
 	s.DialTimeout, s.RequestTimeout = max(drawn.DialTimeout, time.Second), drawn.RequestTimeout
-	s.SilenceTimeout = max(drawn.SilenceTimeout, time.Second)
+	s.ResponseTimeout = max(drawn.ResponseTimeout, time.Second)
 	s.BackoffMin, s.BackoffMax = drawn.BackoffMin, drawn.BackoffMax
 	s.TTL, s.Grace = drawn.TTL, drawn.Grace
 	p.Settings, p.Clocks = s, nil

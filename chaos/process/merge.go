@@ -30,7 +30,7 @@ func edgeOf(e history.Event) int {
 	switch e.(type) {
 	case history.Call, history.Request:
 		return -1
-	case history.Return, history.Answer:
+	case history.Return, history.Response:
 		return 1
 	default:
 		return 0

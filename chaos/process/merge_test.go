@@ -118,7 +118,7 @@ func TestTestimony(t *testing.T) {
 		require.Len(t, read(t, is, was).events, 2)
 		require.Len(t, read(t, is, is).events, 1)
 	})
-	t.Run("what makes no sense is refused", func(t *testing.T) {
+	t.Run("what makes no sense is rejected", func(t *testing.T) {
 		for _, l := range []string{"", "{", `{"seq":1,"at":1,"kind":"call","op":1}`, `{"at":1,"kind":"entry","index":3}`} {
 			require.Error(t, newTestimony().line("n1", []byte(l)), l)
 		}
@@ -129,9 +129,9 @@ func TestTestimony(t *testing.T) {
 // killed, paused, cut off and slowed in each.
 func TestDrawnPlansFit(t *testing.T) {
 	for seed := range uint64(20) {
-		plan := Draw(seed, time.Minute)
+		plan := GeneratePlan(seed, time.Minute)
 		require.NoError(t, plan.Validate())
-		require.Equal(t, plan.String(), Draw(seed, time.Minute).String(), "a seed has one plan")
+		require.Equal(t, plan.String(), GeneratePlan(seed, time.Minute).String(), "a seed has one plan")
 		var kinds []string
 		for _, f := range plan.Faults {
 			kinds = append(kinds, f.Kind())

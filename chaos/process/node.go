@@ -41,7 +41,7 @@ func (n *node) start() error {
 	n.incarnation++
 	n.asked = asked{}
 	n.told = false
-	n.last.TakesPart = false
+	n.last.HasJoined = false
 	n.last.Applied = 0
 	// Each process has its own file, because a killed process may leave half a line.
 	applied := w.path("applied", n.name+"."+strconv.Itoa(n.incarnation))

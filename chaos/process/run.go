@@ -47,7 +47,7 @@ func (w *Cluster) Run(ctx context.Context) (RunResult, error) {
 	for _, n := range w.nodes {
 		asking.Go(func() { w.look(looking, n) })
 	}
-	o, err := w.play(ctx)
+	o, err := w.execute(ctx)
 	r := RunResult{Outcome: o}
 	enough()
 	asking.Wait()
@@ -60,7 +60,7 @@ func (w *Cluster) Run(ctx context.Context) (RunResult, error) {
 	return r, errors.Join(err, w.isBroken(), w.write(&r))
 }
 
-func (w *Cluster) play(ctx context.Context) (nemesis.Outcome, error) {
+func (w *Cluster) execute(ctx context.Context) (nemesis.Outcome, error) {
 	if err := w.begin(ctx); err != nil {
 		return nemesis.Outcome{}, err
 	}

@@ -47,7 +47,7 @@ func TestActsAreDecidedInOnePlace(t *testing.T) {
 		accepted[a.Token] = append(accepted[a.Token], a.Accepted)
 		valid[a.Token] = a.Valid
 	}
-	assert.ElementsMatch(t, []bool{true, false}, accepted[5], "after the floor 5 token 5 is refused")
+	assert.ElementsMatch(t, []bool{true, false}, accepted[5], "after the floor 5 token 5 is rejected")
 	assert.Equal(t, []bool{true}, accepted[9])
 	assert.Equal(t, map[uint64]bool{5: false, 9: true}, valid)
 	assert.Equal(t, 3, *told, "each act is answered")

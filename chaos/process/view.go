@@ -23,7 +23,7 @@ type asked struct {
 }
 
 const (
-	// statusInterval is how often nodes are asked for their status, statusTimeout how long an answer may
+	// statusInterval is how often nodes are asked for their status, statusTimeout how long a response may
 	// take.
 	statusInterval = 100 * time.Millisecond
 	statusTimeout  = time.Second
@@ -54,7 +54,7 @@ func (w *Cluster) ask(ctx context.Context, n *node) {
 	if err == nil && n.child == c {
 		n.asked = asked{status, w.Now()}
 		n.last.Applied = status.GetPosition().GetIndex()
-		n.last.TakesPart = status.GetClusterId() != "" && status.GetWaits() == ""
+		n.last.HasJoined = status.GetClusterId() != "" && status.GetWaits() == ""
 		if id := status.GetClusterId(); !n.told && id != "" && status.GetLeader() != nil {
 			n.told = true
 			w.own.Record(history.Part{Name: n.name, As: history.PartServes, Cluster: id})

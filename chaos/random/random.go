@@ -13,12 +13,12 @@ type Purpose uint64
 
 // The purposes: first those of package plan, which draws plans, then those used to play a plan.
 const (
-	DrawCluster  Purpose = 1
-	DrawSettings Purpose = 2
-	DrawClocks   Purpose = 3
-	DrawWorkload Purpose = 4
-	DrawFaults   Purpose = 5
-	DrawDirected Purpose = 6
+	GenerateCluster  Purpose = 1
+	GenerateSettings Purpose = 2
+	GenerateClocks   Purpose = 3
+	GenerateWorkload Purpose = 4
+	GenerateFaults   Purpose = 5
+	GenerateDirected Purpose = 6
 	// ForAims chooses the target of a fault that leaves it open; n is the fault's ID.
 	ForAims Purpose = 16
 	// ForCore chooses the core that is healed at the end.

@@ -265,7 +265,7 @@ func (w *worker) inTheMiddle(ctx context.Context, v lockRequest, h *holding) {
 	}
 }
 
-// extend extends a hold. The oracles judge its request, its answer, and the validity that follows, whatever the error is.
+// extend extends a hold. The oracles judge its request, its response, and the validity that follows, whatever the error is.
 func (w *worker) extend(ctx context.Context, v lockRequest, h *holding) {
 	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()

@@ -12,7 +12,7 @@ import (
 // same numbers in both.
 
 func position(p client.Position) history.Position {
-	at := logpos.Point(p)
+	at := logpos.Position(p)
 	return history.Position{Index: at.Index(), N: at.N()}
 }
 
@@ -73,7 +73,7 @@ func locks(all []client.LockInfo) []history.Lock {
 func session(s client.SessionInfo) history.SessionInfo {
 	return history.SessionInfo{
 		Session: uint64(s.Session), State: history.SessionState(s.State), Ended: s.Ended,
-		Principal: s.Principal, Label: s.Label, TTL: s.TTL, Grace: s.Grace, Silence: s.Silence,
+		Principal: s.Principal, Label: s.Label, TTL: s.TTL, Grace: s.Grace, Unresponsive: s.Unresponsive,
 		Grants: s.Grants, Waiters: s.Waiters, Opened: position(s.Opened),
 	}
 }

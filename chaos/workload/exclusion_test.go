@@ -33,8 +33,8 @@ func (w *world) held(client, path string, mode history.Mode) (first, last time.D
 	return first, last
 }
 
-// TestConversionWithoutAnAnswer downgrades a lock, and loses the answer. The client keeps the shared
-// rights that it asked for, while another client gets them too.
+// TestConversionWithoutAnAnswer downgrades a lock, and loses the response. The client keeps the shared
+// permissions that it asked for, while another client gets them too.
 func TestConversionWithoutAnAnswer(t *testing.T) {
 	inWorld(t, `
 		plan 2

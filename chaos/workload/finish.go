@@ -12,7 +12,7 @@ import (
 const maxProbed = 4
 
 // finish releases everything, and shows that the worker can acquire its locks again. It waits for
-// every answer; if ctx ends first, the service took too long.
+// every response; if ctx ends first, the service took too long.
 func (w *worker) finish(ctx context.Context) {
 	w.releaseAll(ctx, &w.kept, 0)
 	w.releaseAll(ctx, &w.abandoned, 0)
@@ -33,7 +33,7 @@ func (w *worker) finish(ctx context.Context) {
 	w.unwatchAll()
 }
 
-// readAgain repeats each read of a value until it succeeds. It leaves out those that a healthy cluster may refuse for long: a guard
+// readAgain repeats each read of a value until it succeeds. It leaves out those that a healthy cluster may reject for long: a guard
 // needs its lock, and a bound of staleness may be shorter than a round trip.
 func (w *worker) readAgain(ctx context.Context) {
 	for _, s := range w.spec.Steps {

@@ -18,14 +18,14 @@ const Operator = "operator"
 func Govern(ctx context.Context, c *client.Client, list fault.AccessList) error {
 	var next admin.ACL
 	for _, r := range list.Rules {
-		right, err := admin.ParseRights(r.Right)
+		permission, err := admin.ParsePermissions(r.Permission)
 		if err != nil {
 			return err
 		}
-		next.Rules = append(next.Rules, admin.AccessRule{Principal: r.Principal, Path: r.Path, Rights: right})
+		next.Rules = append(next.Rules, admin.AccessRule{Principal: r.Principal, Path: r.Path, Permissions: permission})
 	}
 	if len(next.Rules) > 0 {
-		next.Rules = append(next.Rules, admin.AccessRule{Principal: Operator, Path: "/", Rights: admin.RightAdmin})
+		next.Rules = append(next.Rules, admin.AccessRule{Principal: Operator, Path: "/", Permissions: admin.PermissionAdmin})
 	}
 	slices.SortFunc(next.Rules, func(a, b admin.AccessRule) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Principal, b.Principal))

@@ -36,7 +36,7 @@ type httpClient struct {
 	tellsTimeouts bool
 	// next selects the node for the next request.
 	next atomic.Int64
-	// rushes counts the rushes under way. Meanwhile requests stay with a node until it fails, and wait long for its answers.
+	// rushes counts the rushes under way. Meanwhile requests stay with a node until it fails, and wait long for its responses.
 	rushes atomic.Int32
 	// newest is the session that was opened last.
 	newest atomic.Uint64
@@ -113,29 +113,29 @@ func reasonOf(err error) string {
 	return failed.Meta().Get("Lockstep-Reason")
 }
 
-// clientError translates a refusal into the error of the Go client that the oracles compare with the log.
+// clientError translates a rejection into the error of the Go client that the oracles compare with the log.
 func clientError(err error) error {
 	reason := reasonOf(err)
-	refusal := &client.Error{Err: client.ErrInvalid, Detail: reason}
+	rejection := &client.Error{Err: client.ErrInvalid, Detail: reason}
 	switch code := connect.CodeOf(err); {
 	case reason == "":
 		return err
 	case reason == "revoked":
-		refusal.Err, refusal.Reason = client.ErrHeld, client.ReasonRevoked
+		rejection.Err, rejection.Reason = client.ErrHeld, client.ReasonRevoked
 	case reason == "deadlock", reason == "died":
-		refusal.Err, refusal.Reason = client.ErrHeld, client.ReasonDeadlock
+		rejection.Err, rejection.Reason = client.ErrHeld, client.ReasonDeadlock
 	case reason == "version":
-		refusal.Reason = client.ReasonValueChanged
+		rejection.Reason = client.ReasonValueChanged
 	case reason == "timed_out", reason == "cancelled":
-		refusal.Err = client.ErrTimeout
+		rejection.Err = client.ErrTimeout
 	case strings.HasPrefix(reason, "session_"):
-		refusal.Err = client.ErrSessionExpired
+		rejection.Err = client.ErrSessionExpired
 	case code == connect.CodeAborted:
-		refusal.Err = client.ErrHeld
+		rejection.Err = client.ErrHeld
 	case code == connect.CodeNotFound:
-		refusal.Err, refusal.Reason = client.ErrLost, client.ReasonNotHeld
+		rejection.Err, rejection.Reason = client.ErrLost, client.ReasonNotHeld
 	}
-	return refusal
+	return rejection
 }
 
 func urlOf(node, method string) string { return "http://" + node + "/lockstep.v1." + method }

@@ -24,11 +24,11 @@ type httpLease struct {
 	use    leaseUse
 	grants []client.GrantInfo
 	span   validity.Span
-	// waited and validFor are the times in the last answer.
+	// waited and validFor are the times in the last response.
 	waited, validFor time.Duration
 }
 
-// leased is the answer to Acquire and Extend.
+// leased is the response to Acquire and Extend.
 type leased interface {
 	GetLease() uint64
 	GetValidForMs() uint32
@@ -108,7 +108,7 @@ func (l *httpLease) Release(ctx context.Context) error {
 	return err
 }
 
-// askLease returns the answer to a request, and when its last attempt was sent. It records the command that the log may have from now on.
+// askLease returns the response to a request, and when its last attempt was sent. It records the command that the log may have from now on.
 func askLease[Out, In any](
 	ctx context.Context, l *httpLease, method, key string, request *In, command history.Command,
 ) (answer *Out, sent validity.Reading, err error) {
@@ -130,7 +130,7 @@ func askLease[Out, In any](
 		// A gateway sends a waiting request several times, and net/http silently repeats one with an idempotency key.
 		if frameIn(err).GetProblem().GetCode() == lockstepv1.Code_CODE_NO_LEADER && command.Wait == 0 && key == "" {
 			denial := history.Result{Kind: history.ResultProblem, Code: history.CodeNoLeader}
-			l.record.Record(history.Answer{Client: record.Client, Call: record.Call, Attempt: record.Attempt, Node: node, Result: denial})
+			l.record.Record(history.Response{Client: record.Client, Call: record.Call, Attempt: record.Attempt, Node: node, Result: denial})
 		}
 		return err
 	}

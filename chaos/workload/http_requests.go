@@ -23,7 +23,7 @@ import (
 
 const headerSession = "Lockstep-Session"
 
-// askSession returns the answer to a request of a session. It records each attempt, so the
+// askSession returns the response to a request of a session. It records each attempt, so the
 // reference-model oracle judges them like those of the Go client.
 func askSession[In any](ctx context.Context, s *httpSession, method string, request *In) (answer *lockstepv1.NodeFrame, err error) {
 	ctx, cancel := s.within(ctx, leaseTimeout)
@@ -42,13 +42,13 @@ func askSession[In any](ctx context.Context, s *httpSession, method string, requ
 		if answer.GetSessionOpened() != nil {
 			s.header = http.Header{headerSession: response.Header()[headerSession]}
 		}
-		s.observer().Answer(sending, answer)
+		s.observer().Response(sending, answer)
 		return nil
 	})
 	switch {
 	case err == nil:
 		return answer, nil
-	case sending.Attempt > 1 && (frameIn(err).GetRefusal() == nil || reasonOf(err) == "not_yours" && s.mayBeRestored()):
+	case sending.Attempt > 1 && (frameIn(err).GetRejection() == nil || reasonOf(err) == "wrong_credential" && s.mayBeRestored()):
 		// That says nothing about the earlier attempts. A restore may have ended the secret since.
 		return nil, &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
 	}
@@ -69,19 +69,19 @@ func (s *httpSession) sendingOf(request proto.Message) clienthooks.Sending {
 	return clienthooks.Sending{Call: firstHTTPCall + s.deps.NextOp(), Frame: withBody(new(lockstepv1.ClientFrame), request)}
 }
 
-// recordError records the refusal or the problem in an error. A gateway binds the session first, so the end of a session counts as the
+// recordError records the rejection or the problem in an error. A gateway binds the session first, so the end of a session counts as the
 // answer to that, which the log does not have.
 func (s *httpSession) recordError(sending clienthooks.Sending, err error) {
 	answer := frameIn(err)
 	if answer == nil {
 		return
 	}
-	if reason := reasonOf(err); strings.HasPrefix(reason, "session_") || reason == "not_yours" { // a restore ends all secrets
+	if reason := reasonOf(err); strings.HasPrefix(reason, "session_") || reason == "wrong_credential" { // a restore ends all secrets
 		sending = s.sendingOf(&lockstepv1.BindSession{Session: s.id})
 		sending.Attempt++
 		s.observer().Request(sending)
 	}
-	s.observer().Answer(sending, answer)
+	s.observer().Response(sending, answer)
 }
 
 // frameIn returns the detail of an error as a frame, or nil.
@@ -162,7 +162,7 @@ func (s *httpSession) follow(ctx context.Context) {
 }
 
 func (s *httpSession) readStream(ctx context.Context) history.Return {
-	r := history.Return{Outcome: history.OutcomeRefused}
+	r := history.Return{Outcome: history.OutcomeRejected}
 	sending := s.sendingOf(&lockstepv1.GetSession{Session: s.id})
 	sending.Attempt, sending.Node = 1, s.http.node()
 	s.observer().Request(sending)
@@ -180,10 +180,10 @@ func (s *httpSession) readStream(ctx context.Context) history.Return {
 		s.mono.Now() // a stopped process learns nothing
 		m := stream.Msg()
 		if state := m.GetSessionState(); state != nil {
-			s.observer().Answer(sending, withBody(new(lockstepv1.NodeFrame), state))
+			s.observer().Response(sending, withBody(new(lockstepv1.NodeFrame), state))
 			r.Outcome, r.View.Position = history.OutcomeOK, positionOf(state.GetPosition())
 		}
-		if answer := m.GetAnswer(); answer != nil {
+		if answer := m.GetResponse(); answer != nil {
 			all = append(all, history.Followed{Sequence: answer.GetSequence()})
 		}
 		for _, e := range m.GetSessionEvents().GetEvents() {

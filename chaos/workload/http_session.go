@@ -90,14 +90,14 @@ func (s *httpSession) begin(ctx context.Context) bool {
 	s.grace = validity.MinGrace(s.ttl)
 	op := s.call(history.Call{Worker: s.name, Operation: history.OpOpenSession, TTL: s.ttl, Grace: s.grace, HTTP: true})
 	sent := s.deps.Now()
-	answer, err := askSession(ctx, s, "SessionService/OpenSession", &lockstepv1.OpenSession{
+	response, err := askSession(ctx, s, "SessionService/OpenSession", &lockstepv1.OpenSession{
 		Secret: []byte("the secret of " + s.unique()), TtlNs: int64(s.ttl), GraceNs: int64(s.grace), Label: s.name,
 	})
 	if err != nil {
 		s.failed(op, history.OpOpenSession, err)
 		return false
 	}
-	s.id = answer.GetSessionOpened().GetSession()
+	s.id = response.GetSessionOpened().GetSession()
 	s.neighbour = s.http.newest.Swap(s.id)
 	s.acknowledged(history.BeatOpen, sent)
 	s.returned(op, history.Return{Outcome: history.OutcomeOK, Session: s.id})
@@ -113,11 +113,11 @@ func (s *httpSession) take(ctx context.Context) bool {
 	c := s.callOnLock(history.OpAcquire)
 	c.Wait = s.step.Wait
 	op := s.call(c)
-	answer, err := askSession(ctx, s, "LockService/Acquire", &lockstepv1.Acquire{
+	response, err := askSession(ctx, s, "LockService/Acquire", &lockstepv1.Acquire{
 		Header: s.next(), Owner: c.Owner, Path: c.Path, Mode: lockstepv1.Mode(c.Mode), WaitNs: int64(c.Wait),
 	})
-	s.grant, s.known = answer.GetGranted().GetGrant(), positionOf(answer.GetGranted().GetPosition())
-	if answer.GetQueued() != nil {
+	s.grant, s.known = response.GetGranted().GetGrant(), positionOf(response.GetGranted().GetPosition())
+	if response.GetQueued() != nil {
 		err = s.await(ctx)
 	}
 	if err != nil {
@@ -147,8 +147,8 @@ func (s *httpSession) await(ctx context.Context) error {
 }
 
 func (s *httpSession) state(ctx context.Context) (*lockstepv1.SessionState, error) {
-	answer, err := askSession(ctx, s, "SessionService/GetSession", &lockstepv1.GetSession{Session: s.id})
-	return answer.GetSessionState(), err
+	response, err := askSession(ctx, s, "SessionService/GetSession", &lockstepv1.GetSession{Session: s.id})
+	return response.GetSessionState(), err
 }
 
 // heartbeat returns the position at which the grants have changed last, if the heartbeat was acknowledged.

@@ -74,14 +74,14 @@ func (k *keyUse) take(ctx context.Context) bool {
 	}
 	for i := 0; i < k.step.Count && told.Token != 0; i++ {
 		token := client.Token(told.Part(i).Token)
-		k.grants = append(k.grants, client.GrantInfo{Token: token, Floor: token - 1}) // the resource refuses all lower tokens
+		k.grants = append(k.grants, client.GrantInfo{Token: token, Floor: token - 1}) // the resource rejects all lower tokens
 	}
 	return true
 }
 
 func (k *keyUse) use(ctx context.Context) {
 	a, t := k.step, leaseUse{Call: k.about, handle: k}
-	if a.Again && k.send(ctx, history.OpTakeKeys, a.TTL).Outcome != history.OutcomeRefused {
+	if a.Again && k.send(ctx, history.OpTakeKeys, a.TTL).Outcome != history.OutcomeRejected {
 		k.grants = nil // the value may now belong to other tokens
 	}
 	k.holdLease(ctx, t, a.Keep/2, a.Act)

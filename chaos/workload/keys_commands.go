@@ -50,9 +50,9 @@ func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time
 	case err != nil:
 		r.Outcome, r.Detail = outcomeOfReply(err), err.Error()
 	case reply[0] == 0 && operation == history.OpTakeKeys:
-		r.Outcome, r.Error = history.OutcomeRefused, "ErrHeld"
+		r.Outcome, r.Error = history.OutcomeRejected, "ErrHeld"
 	case reply[0] == 0:
-		r.Outcome, r.Error = history.OutcomeRefused, "ErrNotHeld"
+		r.Outcome, r.Error = history.OutcomeRejected, "ErrNotHeld"
 	case returnsTokens:
 		var and []history.Told
 		for _, token := range reply[1:] {
@@ -107,5 +107,5 @@ func outcomeOfReply(err error) history.Outcome {
 	case strings.Contains(string(reply), "the keys were changed"):
 		return history.OutcomeOK
 	}
-	return history.OutcomeRefused
+	return history.OutcomeRejected
 }

@@ -35,7 +35,7 @@ func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 	if t.Secret != "" {
 		w.old = t
 	}
-	waiting, answered := context.WithCancel(ctx)
+	waiting, responded := context.WithCancel(ctx)
 	if a.Dies > 0 {
 		go func() {
 			if w.pause(waiting, a.Dies) {
@@ -44,7 +44,7 @@ func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 		}()
 	}
 	granted := w.acquireLease(ctx, &t, a.Timeout)
-	answered()
+	responded()
 	if !granted {
 		return false
 	}

@@ -25,7 +25,7 @@ func TestALeaseChangesHandsAndItsSecretIsReused(t *testing.T) {
 		w.finish()
 		w.whole()
 		for _, op := range []history.Operation{history.OpAcquireLease, history.OpExtendLease} {
-			assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRefused: 1}, w.outcomes(op), "%v", op)
+			assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRejected: 1}, w.outcomes(op), "%v", op)
 		}
 		late := 0
 		for _, act := range of[history.Act](w) {
@@ -33,6 +33,6 @@ func TestALeaseChangesHandsAndItsSecretIsReused(t *testing.T) {
 				late++
 			}
 		}
-		assert.Equal(t, 1, late, "the fence of /b refuses the former holder")
+		assert.Equal(t, 1, late, "the fence of /b rejects the former holder")
 	})
 }

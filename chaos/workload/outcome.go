@@ -66,7 +66,7 @@ func judge(op history.Operation, err error) (history.Outcome, string) {
 			return history.OutcomeUnknown, name
 		}
 	}
-	return history.OutcomeRefused, name
+	return history.OutcomeRejected, name
 }
 
 // goesOn reports whether an operation continues in the background after it has returned an error.

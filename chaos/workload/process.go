@@ -76,7 +76,7 @@ type Deps struct {
 }
 
 // Backdating is a Recorder for a process that the operating system may stop between any two
-// instructions. It records the answer to a validity check at the moment before the check. This is
+// instructions. It records the response to a validity check at the moment before the check. This is
 // sound: a grant that is valid after that moment was also valid at it, because it is the same
 // grant.
 type Backdating interface {
@@ -356,7 +356,7 @@ func ClientConfig(s plan.Settings, cluster, agent string, endpoints []string) cl
 	cfg.NearestReads = s.NearestReads
 	cfg.DialTimeout = s.DialTimeout
 	cfg.RequestTimeout = s.RequestTimeout
-	cfg.SilenceTimeout = s.SilenceTimeout
+	cfg.ResponseTimeout = s.ResponseTimeout
 	cfg.BackoffMin, cfg.BackoffMax = s.BackoffMin, s.BackoffMax
 	return cfg
 }

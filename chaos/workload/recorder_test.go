@@ -107,7 +107,7 @@ func (r resources) act(ctx context.Context, act history.Act, still func() bool) 
 	return nil
 }
 
-// TestRecorderOrdersByMoments records the answer to a validity check late, after the grant has been
+// TestRecorderOrdersByMoments records the response to a validity check late, after the grant has been
 // released and another client has considered its own grant valid.
 func TestRecorderOrdersByMoments(t *testing.T) {
 	r := &recorder{now: func() time.Duration { return time.Second }}

@@ -25,7 +25,7 @@ func (w *worker) releaseCall(h *holding) history.Call {
 	return w.about(h.grant, history.OpRelease)
 }
 
-// release releases an acquisition, and waits at most timeout for the answer.
+// release releases an acquisition, and waits at most timeout for the response.
 func (w *worker) release(ctx context.Context, h *holding, timeout time.Duration) {
 	ctx, cancel := w.within(ctx, timeout)
 	defer cancel()
@@ -120,7 +120,7 @@ func (w *worker) validate(ctx context.Context, h *holding) {
 	case err == nil:
 		w.returned(op, history.Return{Outcome: history.OutcomeOK, View: history.View{Held: true}})
 	case errors.Is(err, client.ReasonNotHeld):
-		w.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrNotHeld", Detail: err.Error()})
+		w.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNotHeld", Detail: err.Error()})
 	default:
 		w.failed(op, history.OpValidate, err)
 	}

@@ -46,7 +46,7 @@ func (w *worker) change(ctx context.Context, a *plan.SetRules) bool {
 func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.Namespace) (set, inUse bool) {
 	rules := rulesOf(t)
 	if len(rules) == 0 {
-		return true, false // the service refuses an empty change
+		return true, false // the service rejects an empty change
 	}
 	session := at.session(ctx, worker)
 	if session == nil {

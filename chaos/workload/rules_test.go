@@ -32,7 +32,7 @@ func TestRulesAndPermits(t *testing.T) {
 		w.finish()
 		w.whole()
 		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 3}, w.outcomes(history.OpSetRules), "of two processes and a worker")
-		assert.Equal(t, 2, w.outcomes(history.OpTry)[history.OutcomeRefused], "below what is held, and beyond what there is")
+		assert.Equal(t, 2, w.outcomes(history.OpTry)[history.OutcomeRejected], "below what is held, and beyond what there is")
 		assert.Equal(t, 1, w.outcomes(history.OpTry)[history.OutcomeOK])
 		permits := map[uint32]int{}
 		for _, c := range of[history.Call](w) {

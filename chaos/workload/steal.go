@@ -61,7 +61,7 @@ func (w *worker) steal(ctx context.Context, a *plan.Steal) bool {
 	case err != nil:
 		w.returned(op, history.Return{Outcome: history.OutcomeUnknown, Detail: err.Error()})
 	default:
-		w.returned(op, history.Return{Outcome: history.OutcomeRefused})
+		w.returned(op, history.Return{Outcome: history.OutcomeRejected})
 	}
 	return err == nil
 }
@@ -149,13 +149,13 @@ func (r *raw) askFor(victim, own clienthooks.Credential) (got string, err error)
 		{Id: 3, Body: binding(victim, wrongSecret)},
 		{Id: 4, Body: binding(victim, own.Secret)},
 	} {
-		answer := new(lockstepv1.NodeFrame)
-		if err := r.ask(answer, f); err != nil {
+		response := new(lockstepv1.NodeFrame)
+		if err := r.ask(response, f); err != nil {
 			return "", err
 		}
-		refused := answer.GetRefusal() != nil && f.GetBindSession() != nil // the other requests must not get that far
-		if answer.GetProblem() == nil && !refused {
-			return fmt.Sprintf("%T is answered with %T", f.GetBody(), answer.GetBody()), nil
+		rejected := response.GetRejection() != nil && f.GetBindSession() != nil // the other requests must not get that far
+		if response.GetProblem() == nil && !rejected {
+			return fmt.Sprintf("%T is answered with %T", f.GetBody(), response.GetBody()), nil
 		}
 	}
 	return "", nil
@@ -182,12 +182,12 @@ func openRaw(ctx context.Context, conn transport.Conn, purpose transport.Purpose
 	return r, r.ask(new(lockstepv1.Welcome), &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: client.ProtocolVersion})
 }
 
-// ask sends a request and reads its answer.
-func (r *raw) ask(answer, request proto.Message) error {
+// ask sends a request and reads its response.
+func (r *raw) ask(response, request proto.Message) error {
 	if err := r.send(request); err != nil {
 		return err
 	}
-	return r.next(answer)
+	return r.next(response)
 }
 
 func (r *raw) send(requests ...proto.Message) error {
@@ -204,12 +204,12 @@ func (r *raw) send(requests ...proto.Message) error {
 }
 
 // next reads the next answer and skips pushed messages.
-func (r *raw) next(answer proto.Message) error {
+func (r *raw) next(response proto.Message) error {
 	for {
-		if err := transport.ReadMessage(r.frames, answer); err != nil {
+		if err := transport.ReadMessage(r.frames, response); err != nil {
 			return err
 		}
-		if f, ok := answer.(*lockstepv1.NodeFrame); !ok || f.GetId() != 0 {
+		if f, ok := response.(*lockstepv1.NodeFrame); !ok || f.GetId() != 0 {
 			return nil
 		}
 	}
@@ -227,11 +227,11 @@ func (r *raw) confuse(victim, own clienthooks.Credential) (got string, err error
 	}
 	bound := 0
 	for range 2 {
-		answer := new(lockstepv1.NodeFrame)
-		if err := r.next(answer); err != nil {
+		response := new(lockstepv1.NodeFrame)
+		if err := r.next(response); err != nil {
 			return "", err
 		}
-		if answer.GetSessionBound() != nil {
+		if response.GetSessionBound() != nil {
 			bound++
 		}
 	}

@@ -171,7 +171,7 @@ func TestDrawnPlans(t *testing.T) {
 	first, _ := strconv.ParseUint(os.Getenv("CHAOS_FIRST"), 10, 64)
 	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			p := plan.Draw(seed, plan.Limits{Can: can, MaxRate: 60, Duration: 15 * time.Second})
+			p := plan.Generate(seed, plan.Limits{Can: can, MaxRate: 60, Duration: 15 * time.Second})
 			playWorld(t, p, func(w *world) { playPlan(w, target{w}) })
 		})
 	}
@@ -183,7 +183,7 @@ func playPlan(w *world, target target) {
 		w.start(name)
 	}
 	n := nemesis.New(w.plan, target, w.record)
-	assert.NoError(t, n.Play(ctx))
+	assert.NoError(t, n.Orchestrate(ctx))
 	core, err := n.Heal(ctx)
 	assert.NoError(t, err)
 	close(w.healed)

@@ -52,7 +52,7 @@ type holding struct {
 	overdue int
 	// told means that the loss of validity has been recorded, left that checks have ended.
 	told, left bool
-	// token and mode come from the last answer; conversions change them.
+	// token and mode come from the last response; conversions change them.
 	token client.Token
 	mode  client.Mode
 }
@@ -137,12 +137,12 @@ func (b *validities) forgetLocked(h *holding) {
 	b.followed = slices.DeleteFunc(b.followed, func(one *holding) bool { return one == h })
 }
 
-// ask checks whether the grant is held, records the answer, and schedules the next check.
+// ask checks whether the grant is held, records the response, and schedules the next check.
 func (b *validities) ask(h *holding) bool {
 	asked := b.moment()
 	at, st, left := b.sample(h.grant)
 	if !b.known(h, st) {
-		// The grant was converted, perhaps after the check began, so the answer counts from now on.
+		// The grant was converted, perhaps after the check began, so the response counts from now on.
 		asked = b.moment()
 		at, st, left = b.sample(h.grant)
 	}
@@ -196,7 +196,7 @@ func (b *validities) scheduleLocked(h *holding) {
 // stater is a grant or a lease.
 type stater interface{ State() client.GrantState }
 
-// sample asks the client how long the grant will be held from now on. It reads now.Boot before the answer, and now.Mono after it.
+// sample asks the client how long the grant will be held from now on. It reads now.Boot before the response, and now.Mono after it.
 // No fault can stop this process after the last clock reading, so a caller that records at once records what is true at that moment.
 func (b *validities) sample(g stater) (now validity.Reading, st client.GrantState, left time.Duration) {
 	clocks := b.p.deps.Clocks
@@ -234,7 +234,7 @@ func (b *validities) moment() time.Duration {
 	return b.p.backdating.Moment()
 }
 
-// noteLocked records an answer: every positive one, and the first negative one.
+// noteLocked records a response: every positive one, and the first negative one.
 func (b *validities) noteLocked(h *holding, asked, boot time.Duration, st client.GrantState, left time.Duration) {
 	if left <= 0 && (h.told || !st.HeldUntil.IsZero()) {
 		return // already recorded, or the process was too busy for a certain answer
@@ -250,7 +250,7 @@ func (b *validities) noteLocked(h *holding, asked, boot time.Duration, st client
 	b.p.record.Record(said)
 }
 
-// saying returns the record of a check without its answer.
+// saying returns the record of a check without its response.
 func (b *validities) saying(h *holding, st client.GrantState) history.Valid {
 	g := h.grant
 	return history.Valid{

@@ -35,7 +35,7 @@ func (w *worker) writeAsHolder(ctx context.Context, v lockRequest, h *holding) {
 	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
 	w.writeValue(ctx, h.grant.Session(), history.Call{
-		Path: h.grant.Path(), Token: uint64(h.grant.Token()), GoesWithGrant: v.Writes == plan.WritesToGo,
+		Path: h.grant.Path(), Token: uint64(h.grant.Token()), Ephemeral: v.Writes == plan.WritesToGo,
 	}, false /* clears */)
 }
 
@@ -53,7 +53,7 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 	if c.Checked {
 		options = append(options, client.IfVersion(client.Version(c.Version)))
 	}
-	if c.GoesWithGrant {
+	if c.Ephemeral {
 		options = append(options, client.UntilReleased())
 	}
 	set := w.client.SetValue
@@ -68,7 +68,7 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 	}
 	w.versions[c.Path] = version
 	r := history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: c.Data, Version: uint64(version)}}
-	if c.GoesWithGrant {
+	if c.Ephemeral {
 		r.Value.Grant = c.Token
 	}
 	w.returned(op, r)

@@ -64,8 +64,8 @@ func TestEveryStep(t *testing.T) {
 		for op := history.OpOpenSession; op <= history.OpClose; op++ {
 			assert.NotZero(t, w.outcomes(op)[history.OutcomeOK], "%v: %v", op, w.outcomes(op))
 		}
-		assert.NotZero(t, w.outcomes(history.OpAcquire)[history.OutcomeRefused], "a wait that was too short")
-		assert.Equal(t, map[history.Outcome]int{history.OutcomeRefused: 2}, w.outcomes(history.OpSteal))
+		assert.NotZero(t, w.outcomes(history.OpAcquire)[history.OutcomeRejected], "a wait that was too short")
+		assert.Equal(t, map[history.Outcome]int{history.OutcomeRejected: 2}, w.outcomes(history.OpSteal))
 		steps := map[history.WatchStep]int{}
 		for _, e := range of[history.Watch](w) {
 			steps[e.Step]++
@@ -128,9 +128,9 @@ func TestValiditiesAreAskedToTheirEnd(t *testing.T) {
 	})
 }
 
-// TestZombieIsRefused lets a process write without a validity check after another process has
+// TestZombieIsRejected lets a process write without a validity check after another process has
 // acquired the lock and written.
-func TestZombieIsRefused(t *testing.T) {
+func TestZombieIsRejected(t *testing.T) {
 	inWorld(t, `
 		plan 2
 		set ttl=3s
@@ -150,15 +150,15 @@ func TestZombieIsRefused(t *testing.T) {
 		w.pass(5 * time.Second)
 		w.finish()
 		w.whole()
-		refused := 0
+		rejected := 0
 		for _, a := range of[history.Act](w) {
 			if !a.Accepted {
-				refused++
+				rejected++
 				assert.Equal(t, "c1", a.Client)
 				assert.False(t, a.Valid)
 			}
 		}
-		assert.Equal(t, 1, refused)
+		assert.Equal(t, 1, rejected)
 	})
 }
 
@@ -185,7 +185,7 @@ func TestProcessCrashesItself(t *testing.T) {
 func TestDrawnWorkloads(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			p := plan.Draw(seed, plan.Limits{Calm: true, MaxRate: 60, Duration: 15 * time.Second})
+			p := plan.Generate(seed, plan.Limits{Calm: true, MaxRate: 60, Duration: 15 * time.Second})
 			p.Settings.Voters = 3
 			playWorld(t, p, func(w *world) {
 				for _, name := range p.Clients() {

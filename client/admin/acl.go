@@ -13,30 +13,30 @@ import (
 	"lockstep/client/internal/backend"
 )
 
-// Rights is a set of permissions that a principal has at a path and everywhere below it.
-type Rights uint8
+// Permissions is a set of permissions that a principal has at a path and everywhere below it.
+type Permissions uint8
 
-// Every right includes RightRead.
+// Every permission includes PermissionRead.
 const (
-	// RightRead allows listing, explaining and watching locks.
-	RightRead Rights = 1
-	// RightAcquire allows acquiring and converting locks. Releasing needs no right.
-	RightAcquire Rights = 2
-	// RightValue allows writing values.
-	RightValue Rights = 4
-	// RightForce allows taking locks away from others.
-	RightForce Rights = 8
-	// RightAdmin includes all others, and allows setting the policy of a namespace. At "/" it makes the
+	// PermissionRead allows listing, explaining and watching locks.
+	PermissionRead Permissions = 1
+	// PermissionAcquire allows acquiring and converting locks. Releasing needs no permission.
+	PermissionAcquire Permissions = 2
+	// PermissionValue allows writing values.
+	PermissionValue Permissions = 4
+	// PermissionForce allows taking locks away from others.
+	PermissionForce Permissions = 8
+	// PermissionAdmin includes all others, and allows setting the policy of a namespace. At "/" it makes the
 	// principal an operator.
-	RightAdmin Rights = 16
+	PermissionAdmin Permissions = 16
 )
 
-var rightNames = [...]string{"read", "acquire", "value", "force", "admin"}
+var permissionNames = [...]string{"read", "acquire", "value", "force", "admin"}
 
-// String returns the names of the rights, separated by commas.
-func (r Rights) String() string {
+// String returns the names of the permissions, separated by commas.
+func (r Permissions) String() string {
 	var names []string
-	for i, name := range rightNames {
+	for i, name := range permissionNames {
 		if r&(1<<i) != 0 {
 			names = append(names, name)
 		}
@@ -45,20 +45,20 @@ func (r Rights) String() string {
 }
 
 // MarshalText implements encoding.TextMarshaler.
-func (r Rights) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+func (r Permissions) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (r *Rights) UnmarshalText(text []byte) (err error) {
-	*r, err = ParseRights(string(text))
+func (r *Permissions) UnmarshalText(text []byte) (err error) {
+	*r, err = ParsePermissions(string(text))
 	return err
 }
 
-// ParseRights parses names of rights, separated by commas. It returns ErrInvalid for an unknown name.
-func ParseRights(s string) (r Rights, err error) {
+// ParsePermissions parses names of permissions, separated by commas. It returns ErrInvalid for an unknown name.
+func ParsePermissions(s string) (r Permissions, err error) {
 	for name := range strings.SplitSeq(s, ",") {
-		i := slices.Index(rightNames[:], strings.TrimSpace(name))
+		i := slices.Index(permissionNames[:], strings.TrimSpace(name))
 		if i < 0 {
-			detail := fmt.Sprintf("unknown right %q: want one or more of %s", name, strings.Join(rightNames[:], ", "))
+			detail := fmt.Sprintf("unknown permission %q: want one or more of %s", name, strings.Join(permissionNames[:], ", "))
 			return 0, &client.Error{Err: client.ErrInvalid, Detail: detail}
 		}
 		r |= 1 << i
@@ -67,20 +67,20 @@ func ParseRights(s string) (r Rights, err error) {
 }
 
 // ACL is the access control list of a cluster. Without rules, everybody may do everything. From the
-// first rule on, a principal may do only what a rule allows. Rules never take rights away.
+// first rule on, a principal may do only what a rule allows. Rules never take permissions away.
 type ACL struct {
 	Rules   []AccessRule         `json:"rules"`
 	Quotas  []Quota              `json:"quotas"`
 	Revoked []RevokedCertificate `json:"revoked"`
 }
 
-// AccessRule gives rights at Path and everywhere below it.
+// AccessRule gives permissions at Path and everywhere below it.
 type AccessRule struct {
 	// Principal is the name in a client's certificate. A "*" at its end stands for any further
 	// characters.
-	Principal string `json:"principal"`
-	Path      string `json:"path"`
-	Rights    Rights `json:"rights"`
+	Principal   string      `json:"principal"`
+	Path        string      `json:"path"`
+	Permissions Permissions `json:"permissions"`
 }
 
 // Quota bounds what each matching principal may use. A limit of 0 is inherited from the quota with the next longest pattern.
@@ -128,7 +128,7 @@ type Access struct {
 
 // Access returns who may do what. It returns the same errors as [client.Client.ListLocks].
 func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access, error) {
-	const op = "read rights"
+	const op = "read permissions"
 	f, err := a.backend.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{Consistency: p.Consistency}}}
 	})
@@ -143,22 +143,22 @@ func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access
 
 // SetACL replaces the access control list. version is the version of the list that the caller has read. Holders keep
 // their locks, and passwords stay as they are. Waiting requests end with [client.ErrNotPermitted] if their principal
-// loses the right to the lock.
+// loses the permission to the lock.
 //
 // Errors:
 //   - [client.ErrInvalid]: the list is invalid, or somebody else has changed it since version
 //     ([client.ReasonValueChanged]).
-//   - [client.ErrInvalid] with [client.ReasonLockout]: nobody could change rights afterwards. Unless allowLockout is set,
-//     SetACL also refuses a list that has no rules, takes the caller's rights as an operator, or revokes the caller's
+//   - [client.ErrInvalid] with [client.ReasonLockout]: nobody could change permissions afterwards. Unless allowLockout is set,
+//     SetACL also rejects a list that has no rules, takes the caller's permissions as an operator, or revokes the caller's
 //     certificates.
 //   - [client.ErrNotPermitted]: the caller is not an operator.
 //   - [client.ErrUnavailable]: no leader answered in time.
 //   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the change may have taken effect.
 func (a *Client) SetACL(ctx context.Context, list ACL, version uint64, allowLockout bool) error {
-	if err := a.checkStrings("set rights", &list); err != nil {
+	if err := a.checkStrings("set permissions", &list); err != nil {
 		return err
 	}
-	return a.setACL(ctx, "set rights", &lockstepv1.SetACL{Acl: wireACL(&list), Version: version, AllowLockout: allowLockout})
+	return a.setACL(ctx, "set permissions", &lockstepv1.SetACL{Acl: wireACL(&list), Version: version, AllowLockout: allowLockout})
 }
 
 func (a *Client) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) error {

@@ -13,7 +13,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func TestRightsOfClients(t *testing.T) {
+func TestPermissionsOfClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		defer c.Stop()
@@ -26,8 +26,8 @@ func TestRightsOfClients(t *testing.T) {
 		assert.True(t, now.Operator)
 		list := admin.ACL{
 			Rules: []admin.AccessRule{
-				{Principal: "team", Path: "/team", Rights: admin.RightAcquire | admin.RightValue},
-				{Principal: "operator", Path: "/", Rights: admin.RightAdmin},
+				{Principal: "team", Path: "/team", Permissions: admin.PermissionAcquire | admin.PermissionValue},
+				{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
 			},
 			Quotas: []admin.Quota{{Principal: "*", Locks: 2}},
 		}
@@ -59,12 +59,12 @@ func TestRightsOfClients(t *testing.T) {
 		require.NoError(t, admin.New(ops).SetACL(t.Context(), list, own.Version, false))
 		err = <-waits
 		require.ErrorIs(t, err, client.ReasonForbidden)
-		assert.ErrorContains(t, err, "lost the right to acquire /team/1 while it was waiting")
+		assert.ErrorContains(t, err, "lost the permission to acquire /team/1 while it was waiting")
 		require.NoError(t, held.Release(t.Context()))
 	})
 }
 
-// A team that has the right admin at its namespace sets the rules there, and nowhere else.
+// A team that has the admin permission at its namespace sets the rules there, and nowhere else.
 func TestTeamSetsTheRulesOfItsNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
@@ -75,8 +75,8 @@ func TestTeamSetsTheRulesOfItsNamespace(t *testing.T) {
 		now, err := admin.New(ops).Access(t.Context())
 		require.NoError(t, err)
 		require.NoError(t, admin.New(ops).SetACL(t.Context(), admin.ACL{Rules: []admin.AccessRule{
-			{Principal: "team", Path: "/team", Rights: admin.RightAdmin},
-			{Principal: "operator", Path: "/", Rights: admin.RightAdmin},
+			{Principal: "team", Path: "/team", Permissions: admin.PermissionAdmin},
+			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
 		}}, now.Version, false))
 		session, err := team.NewSession(t.Context())
 		require.NoError(t, err)

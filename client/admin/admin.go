@@ -22,7 +22,7 @@ type Client struct{ backend clientAPI }
 // [client.Cluster], all requests go to that cluster.
 func New(c client.Target) *Client { return &Client{backend.Of(c)} }
 
-// InSession returns a Client that revokes grants, and changes rules and rights, in the session s.
+// InSession returns a Client that revokes grants, and changes rules and permissions, in the session s.
 func InSession(s *client.Session) *Client { return &Client{backend.Of(s.Cluster()).InSession(s)} }
 
 // clientAPI is what this package needs of package client. op and path name a request in errors.
@@ -63,7 +63,7 @@ type clientAPI interface {
 	Now() time.Time
 }
 
-// expect returns the body of an answer, or an error if the request has failed or the node has sent another kind of answer.
+// expect returns the body of a response, or an error if the request has failed or the node has sent another kind of answer.
 func expect[T any](op string, body *T, err error) (*T, error) {
 	if err == nil && body == nil {
 		err = &client.Error{Op: op, Err: client.ErrInvalid, Reason: client.ReasonVersion, Detail: fmt.Sprintf("the answer is not a %T", body)}

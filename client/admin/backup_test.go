@@ -89,7 +89,7 @@ func TestBackupWithoutQuorumOrSpaceFails(t *testing.T) {
 }
 
 // One node is down, and could not say more than the others.
-func TestRefusedBackupIsNotAskedForAgain(t *testing.T) {
+func TestRejectedBackupIsNotAskedForAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(nodestest.Notes)
 		c := clienttest.Start(t, nodestest.Config{Audit: log, Tune: func(cfg *nodes.Config) { cfg.Operators = []string{"ops"} }})
@@ -98,12 +98,12 @@ func TestRefusedBackupIsNotAskedForAgain(t *testing.T) {
 		begun := c.Clocks().Mono.Now()
 		err := admin.New(cl).Backup(t.Context(), io.Discard)
 		require.ErrorIs(t, err, client.ErrNotPermitted)
-		var refused *client.Error
-		require.ErrorAs(t, err, &refused)
-		assert.Equal(t, client.ReasonForbidden, refused.Reason)
-		assert.Equal(t, "backup", refused.Op)
+		var rejected *client.Error
+		require.ErrorAs(t, err, &rejected)
+		assert.Equal(t, client.ReasonForbidden, rejected.Reason)
+		assert.Equal(t, "backup", rejected.Op)
 		assert.Less(t, c.Clocks().Mono.Since(begun), client.DefaultConfig().RequestTimeout)
-		records := log.Take(audit.Refused)
+		records := log.Take(audit.Rejected)
 		require.Len(t, records, 1, "one attempt")
 		assert.Equal(t, host, records[0].Host)
 	})

@@ -38,7 +38,7 @@ type Finding struct {
 }
 
 // Cluster lets the node that the client is connected to ask all nodes for their status. It needs no quorum, and works behind a
-// proxy. With the default timeouts, the node waits half a second for silent nodes, and its answer may be a second old.
+// proxy. With the default timeouts, the node waits half a second for silent nodes, and its response may be a second old.
 func (a *Client) Cluster(ctx context.Context) (Cluster, error) {
 	const op = "get cluster"
 	request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}

@@ -18,7 +18,7 @@ import (
 //lockstep:copy status(*lockstepv1.Status) Status LogClock=timeOfDay(LogClockNs) DiskFree=- LagTime=LagNs
 //lockstep:copy finding(*lockstepv1.Cluster_Finding) Finding
 //lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=wallTime(IssuedS) ValidUntil=wallTime(NotAfterS)
-//lockstep:copy authority(*lockstepv1.Authority) Authority ValidUntil=wallTime(NotAfterS)
+//lockstep:copy ca(*lockstepv1.CA) CA ValidUntil=wallTime(NotAfterS)
 //lockstep:copy backups(*lockstepv1.ScheduledBackups) *ScheduledBackups Last=- File=LastFile Bytes=LastBytes
 //lockstep:copy access(*lockstepv1.ACL) *Access ACL=- Read=-
 //lockstep:copy aclOf(*lockstepv1.ACL) ACL

@@ -8,7 +8,7 @@ import (
 	"lockstep/client/internal/backend"
 )
 
-// Deadlock describes a deadlock that was broken by refusing the first of its links.
+// Deadlock describes a deadlock that was broken by rejecting the first of its links.
 type Deadlock struct {
 	Position client.Position `json:"position"`
 	Time     client.LogTime  `json:"time_ns"`

@@ -186,7 +186,7 @@ func (h *History) add(page *lockstepv1.History) error {
 	for _, n := range page.GetNodes() {
 		problem := n.GetProblem()
 		if i := slices.IndexFunc(earlier, func(e HistoryNode) bool { return e.Node == n.GetNode() }); i >= 0 {
-			problem = cmp.Or(problem, earlier[i].Problem) // it lacks a part of the answer
+			problem = cmp.Or(problem, earlier[i].Problem) // it lacks a part of the response
 		}
 		h.Nodes = append(h.Nodes, HistoryNode{Node: n.GetNode(), Problem: problem})
 	}

@@ -77,7 +77,7 @@ func (a *Client) SetMemberAddress(ctx context.Context, node, address string) ([]
 		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, Node: node, Address: address})
 }
 
-// ForceMemberAddress is like SetMemberAddress, but the cluster does not refuse it if too few other voters answer at their
+// ForceMemberAddress is like SetMemberAddress, but the cluster does not reject it if too few other voters answer at their
 // addresses.
 func (a *Client) ForceMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "move member "+node,

@@ -32,7 +32,7 @@ func RevokeReason(reason string) RevokeOption {
 //
 // Errors:
 //   - [client.ErrLost] with [client.ReasonNotHeld]: no such grant exists.
-//   - [client.ErrNotPermitted]: the caller lacks [RightForce] at path.
+//   - [client.ErrNotPermitted]: the caller lacks [PermissionForce] at path.
 //   - [client.ErrInvalid]: the path or the reason is invalid.
 //   - [client.ErrUnavailable]: no leader answered in time.
 //   - [client.ErrOutcomeUnknown]: ctx or the request timeout ended first. The request continues in the background.
@@ -62,6 +62,6 @@ func (a *Client) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, op
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{Revoke: m}}
 	}
 	f, err := a.backend.WriteAtOwner(ctx, op, m.GetPath(), false /* withdraw */, build)
-	answer, err := expect(op, f.GetRevoked(), err)
-	return Revocation{Ended: err == nil && answer.GetNumber() == 0, Number: answer.GetNumber()}, err
+	response, err := expect(op, f.GetRevoked(), err)
+	return Revocation{Ended: err == nil && response.GetNumber() == 0, Number: response.GetNumber()}, err
 }

@@ -138,7 +138,7 @@ func (a *Client) Drain(ctx context.Context, d Drain, length time.Duration) (uint
 	return m.GetNumber(), err
 }
 
-// CopyValues writes up to 256 values, sorted by path, in a range that the cluster does not serve. The cluster refuses a lower
+// CopyValues writes up to 256 values, sorted by path, in a range that the cluster does not serve. The cluster rejects a lower
 // number than it has seen for a path.
 func (a *Client) CopyValues(ctx context.Context, r routes.Range, number uint64, values []CopiedValue) error {
 	return a.changeRoutes(ctx, "copy values", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
@@ -150,11 +150,11 @@ func (a *Client) CopyValues(ctx context.Context, r routes.Range, number uint64, 
 	})
 }
 
-// GiveRange routes the range of a drain to its target, if the range is idle and its values have this digest.
-func (a *Client) GiveRange(ctx context.Context, d Drain, digest uint64) error {
+// TransferRange routes the range of a drain to its target, if the range is idle and its values have this digest.
+func (a *Client) TransferRange(ctx context.Context, d Drain, digest uint64) error {
 	return a.changeRoutes(ctx, "give range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		m := &lockstepv1.GiveRange{Header: h, Number: d.Number, Digest: digest}
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GiveRange{GiveRange: m}}
+		m := &lockstepv1.TransferRange{Header: h, Number: d.Number, Digest: digest}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: m}}
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 // Errors:
 //   - [client.ErrInvalid]: a rule is invalid, or changes the hierarchy of a namespace in use
 //     ([client.ReasonNamespaceInUse]).
-//   - [client.ErrNotPermitted]: the caller lacks [RightAdmin] at path.
+//   - [client.ErrNotPermitted]: the caller lacks [PermissionAdmin] at path.
 //   - [client.ErrUnavailable]: no leader answered in time.
 //   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the change may have taken effect.
 func (a *Client) SetRules(ctx context.Context, path string, rules ...Rule) error {
@@ -45,7 +45,7 @@ type ruleOptions struct {
 	wrong string
 }
 
-// ruleOf returns a rule that set writes into the message. A zero value is refused, because in the
+// ruleOf returns a rule that set writes into the message. A zero value is rejected, because in the
 // message it means that the rule stays as it is.
 func ruleOf[T comparable](name string, value T, set func(*lockstepv1.SetRules)) Rule {
 	return func(o *ruleOptions) {

@@ -107,20 +107,20 @@ type Certificates struct {
 	Issued time.Time `json:"issued,omitzero"`
 	// ValidUntil is when the node's own certificate expires.
 	ValidUntil time.Time `json:"valid_until"`
-	// Issuer is the ID of the authority that issued it.
+	// Issuer is the ID of the CA that issued it.
 	Issuer string `json:"issuer"`
-	// Authorities lists the authorities that the node trusts.
-	Authorities []Authority `json:"authorities"`
+	// CAs lists the CAs that the node trusts.
+	CAs []CA `json:"cas"`
 }
 
-// Authority is a certificate authority of the cluster.
-type Authority struct {
-	// ID tells authorities of the same name apart.
+// CA is a certificate authority of the cluster.
+type CA struct {
+	// ID tells CAs of the same name apart.
 	ID   string `json:"id"`
 	Name string `json:"name"`
-	// ValidUntil is when the authority expires, and with it all certificates that it has issued.
+	// ValidUntil is when the CA expires, and with it all certificates that it has issued.
 	ValidUntil time.Time `json:"valid_until"`
-	// Clients is how many clients are connected to the node with certificates that the authority has issued.
+	// Clients is how many clients are connected to the node with certificates that the CA has issued.
 	Clients uint64 `json:"clients"`
 }
 

@@ -25,7 +25,8 @@ func TestWhatATeamLeavesBehindIsListedAndFreed(t *testing.T) {
 		ops, _ := c.Connect(t)
 		team, _ := c.ConnectAs(t, "team")
 		require.NoError(t, admin.New(ops).SetACL(t.Context(), admin.ACL{Rules: []admin.AccessRule{
-			{Principal: "team", Path: "/team", Rights: admin.RightAdmin}, {Principal: "operator", Path: "/", Rights: admin.RightAdmin},
+			{Principal: "team", Path: "/team", Permissions: admin.PermissionAdmin},
+			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
 		}}, 0, false))
 		s, err := team.NewSession(t.Context())
 		require.NoError(t, err)

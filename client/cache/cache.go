@@ -27,7 +27,7 @@ const ErrTooLarge client.Reason = "the answer is larger than the cache"
 // Option configures New.
 type Option func(*Cache)
 
-// Bound sets how old an answer may be. It must be positive, and saves requests only if it is longer than a few round trips.
+// Bound sets how old a response may be. It must be positive, and saves requests only if it is longer than a few round trips.
 func Bound(d time.Duration) Option { return func(k *Cache) { k.bound = d } }
 
 // MaxBytes limits the estimated memory of the entries, and must be positive. The least recently used entries give way.
@@ -35,14 +35,14 @@ func MaxBytes(n int) Option { return func(k *Cache) { k.entries.maxBytes = n } }
 
 // Cache keeps the state of the locks at and below a prefix, and the absence of locks. It is safe for concurrent use.
 //
-// Each answer was true during the call, or at most the bound before it. The answers about one path never go back. Two paths are not
+// Each answer was true during the call, or at most the bound before it. The responses about one path never go back. Two paths are not
 // one snapshot. Usually a change shows after one message. If the cache cannot prove all this, it reads from the cluster, or fails.
 //
 // One watch drops the entries that have changed. While the cache is being read, it asks twice per bound for proof that this watch is
 // current. Without the watch, for example beyond a quota, every read goes to the cluster, and Sync says why.
 //
 // The methods return these errors:
-//   - [client.ErrInvalid]: an option is invalid, the path is not below the prefix, or the answer is too large ([ErrTooLarge]).
+//   - [client.ErrInvalid]: an option is invalid, the path is not below the prefix, or the response is too large ([ErrTooLarge]).
 //   - [client.ErrUnavailable]: no node answered before ctx or the request timeout ended, or the cache is closed.
 //   - [client.ErrNotPermitted]: the client may not read the path.
 type Cache struct {
@@ -58,7 +58,7 @@ type Cache struct {
 	entries entries
 	proof   proof
 	loads   map[key]*load
-	// hits counts the answers from memory, and begun the loads.
+	// hits counts the responses from memory, and begun the loads.
 	hits, begun uint64
 }
 
@@ -113,7 +113,7 @@ func (k *Cache) List(ctx context.Context, prefix string) ([]client.LockInfo, err
 
 // Stats holds the counters of a Cache.
 type Stats struct {
-	// Hits counts the answers from memory, and Loads the reads from the cluster.
+	// Hits counts the responses from memory, and Loads the reads from the cluster.
 	Hits, Loads uint64
 	// Bytes is the estimated memory of the entries.
 	Bytes int
@@ -152,7 +152,7 @@ func (k *Cache) get(ctx context.Context, wanted key) ([]client.LockInfo, error) 
 			k.hits++
 			return locks, nil
 		}
-		if err := backend.Of(k.client).Refuse(ctx, opRead, wanted.path); err != nil {
+		if err := backend.Of(k.client).Reject(ctx, opRead, wanted.path); err != nil {
 			return nil, err
 		}
 		l := k.loadLocked(wanted)

@@ -83,9 +83,9 @@ func (b *bed) cutOff() {
 func (b *bed) allow(paths ...string) {
 	access, err := admin.New(b.writer).Access(b.t.Context())
 	require.NoError(b.t, err)
-	list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Rights: admin.RightAdmin}}}
+	list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin}}}
 	for _, path := range paths {
-		list.Rules = append(list.Rules, admin.AccessRule{Principal: "reader", Path: path, Rights: admin.RightRead})
+		list.Rules = append(list.Rules, admin.AccessRule{Principal: "reader", Path: path, Permissions: admin.PermissionRead})
 	}
 	require.NoError(b.t, admin.New(b.writer).SetACL(b.t.Context(), list, access.Version, false))
 }
@@ -140,7 +140,7 @@ func TestProp_CacheAgreesWithTheCluster(t *testing.T) {
 		for range 600 {
 			switch path := paths[r.IntN(len(paths)-1)]; r.IntN(10) {
 			case 0:
-				_, _ = b.session.SetValue(t.Context(), path, []byte("value")[:r.IntN(3)]) // refused while it is held
+				_, _ = b.session.SetValue(t.Context(), path, []byte("value")[:r.IntN(3)]) // rejected while it is held
 			case 1:
 				if g, err := b.session.Lock(path).TryAcquire(t.Context()); err == nil {
 					held = append(held, g)
@@ -221,7 +221,7 @@ func TestLateAnswerIsNeitherKeptNorShared(t *testing.T) {
 	})
 }
 
-func TestCacheFollowsTheRights(t *testing.T) {
+func TestCacheFollowsThePermissions(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.set("/s/a", "one")
 		k := b.cache("/s")

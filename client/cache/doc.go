@@ -1,4 +1,4 @@
-// Package cache answers reads from memory, and says how old an answer can be. It never answers an acquire, a try or a validation.
+// Package cache answers reads from memory, and says how old a response can be. It never answers an acquire, a try or a validation.
 //
 // [New] caches the state and the values of locks within a bound of staleness. It costs writers nothing:
 //

@@ -11,9 +11,9 @@ import (
 	"lockstep/client/internal/backend"
 )
 
-// refusedPause is how long a guard loads without caching before it tries again for a lock that a writer has. Each try is a command in
+// rejectedPause is how long a guard loads without caching before it tries again for a lock that a writer has. Each try is a command in
 // the log.
-const refusedPause = 250 * time.Millisecond
+const rejectedPause = 250 * time.Millisecond
 
 // Lease is how long a guard keeps its data without a request, up to 30 days. Writers wait that long for a reader that has died.
 type Lease time.Duration
@@ -49,9 +49,9 @@ type term[T any] struct {
 // Guard returns a cache of what load returns, which the caller must close. It sends nothing before the first Get.
 //
 // Get is linearizable if the data changes only under the exclusive lock at path, or with hierarchy under one above or below it.
-// Writers must wait for that lock, as Client.Do does: a try, and a write without a token, are refused while any reader caches. The
+// Writers must wait for that lock, as Client.Do does: a try, and a write without a token, are rejected while any reader caches. The
 // guard releases its lease when it sees a waiter. It never extends a lease, so a waiter that it does not see is still next. Do not
-// use it in a namespace with the policy random, where readers can starve a writer, or with wait-die, which refuses new writers.
+// use it in a namespace with the policy random, where readers can starve a writer, or with wait-die, which rejects new writers.
 //
 // Values of these locks qualify, except one that ends with its grant after that grant was downgraded.
 //
@@ -109,7 +109,7 @@ func (g *Guarded[T]) fill(ctx context.Context, t *term[T]) (data T, err error) {
 	switch {
 	case err == nil:
 		t.data.Store(&data)
-	case !t.lease.Held(): // a writer may have come in between, so that the fence has refused this grant
+	case !t.lease.Held(): // a writer may have come in between, so that the fence has rejected this grant
 		return g.load(ctx, nil)
 	}
 	return data, err
@@ -173,7 +173,7 @@ func (g *Guarded[T]) run(t *term[T]) {
 	close(t.decided)
 	switch {
 	case t.err != nil:
-		sleep(g.life, g.client, refusedPause)
+		sleep(g.life, g.client, rejectedPause)
 	case awaitWriter(g.life, g.client, t.lease):
 		release(g.client, t.lease)
 	}

@@ -5,7 +5,7 @@ import (
 	"lockstep/client"
 )
 
-// load is a read from the cluster, which all callers that want its key share. Events overtake its answer, because they come on another
+// load is a read from the cluster, which all callers that want its key share. Events overtake its response, because they come on another
 // stream.
 type load struct {
 	number uint64
@@ -18,9 +18,9 @@ type load struct {
 
 	// Guarded by Cache.mu.
 
-	// outdatedBefore is the position that the answer must have to be kept.
+	// outdatedBefore is the position that the response must have to be kept.
 	outdatedBefore positions
-	// unwatched is set if the watch may have missed events after the answer.
+	// unwatched is set if the watch may have missed events after the response.
 	unwatched bool
 }
 
@@ -91,7 +91,7 @@ func (k *Cache) finish(l *load) {
 	}
 }
 
-// supersedeLocked drops all that overlaps a key, and is older than an event or an answer about it.
+// supersedeLocked drops all that overlaps a key, and is older than an event or a response about it.
 func (k *Cache) supersedeLocked(newer key, at positions) {
 	k.outdateLocked(newer, at)
 	for path := range lockpath.Prefixes(newer.path) {
@@ -112,7 +112,7 @@ func (k *Cache) supersedeLocked(newer key, at positions) {
 	}
 }
 
-// outdateLocked makes sure that no answer for a key from before a position is kept.
+// outdateLocked makes sure that no response for a key from before a position is kept.
 func (k *Cache) outdateLocked(of key, at positions) {
 	k.entries.dropBefore(of, at)
 	if l := k.loads[of]; l != nil {

@@ -6,7 +6,7 @@ import (
 	"lockstep/client"
 )
 
-// positions has a position for each cluster that an answer or event comes from. Without a federation there is one.
+// positions has a position for each cluster that a response or event comes from. Without a federation there is one.
 type positions []client.Position
 
 func positionsOf(read client.ReadInfo) positions {
@@ -21,7 +21,7 @@ func (ps positions) index(cluster string) int {
 	return slices.IndexFunc(ps, func(p client.Position) bool { return p.Cluster() == cluster })
 }
 
-// reach reports whether an answer at ps is certainly not older than others. Nothing is certain about another cluster, to which the
+// reach reports whether a response at ps is certainly not older than others. Nothing is certain about another cluster, to which the
 // path may have moved.
 func (ps positions) reach(others positions) bool {
 	for _, other := range others {

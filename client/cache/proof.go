@@ -43,7 +43,7 @@ func (p *proof) notify() {
 func (k *Cache) Sync(ctx context.Context) error {
 	const op = "sync cache"
 	api := backend.Of(k.client)
-	if err := api.Refuse(ctx, op, k.prefix); err != nil {
+	if err := api.Reject(ctx, op, k.prefix); err != nil {
 		return err
 	}
 	var timeout <-chan time.Time
@@ -125,7 +125,7 @@ func (k *Cache) watchLocked() {
 	})
 }
 
-// confirmedLocked extends the use of the entries. The answer may have been on its way for any time, so only the request counts.
+// confirmedLocked extends the use of the entries. The response may have been on its way for any time, so only the request counts.
 func (k *Cache) confirmedLocked(number uint64, sent validity.Reading, aclVersion uint64) {
 	p := &k.proof
 	if aclVersion != p.aclVersion { // locks have appeared or vanished without events

@@ -40,7 +40,7 @@ type Trial struct {
 	more bool
 }
 
-// EachStep calls test in virtual time for each fault and each step of the holder. A step is a request, an answer, or a call of
+// EachStep calls test in virtual time for each fault and each step of the holder. A step is a request, a response, or a call of
 // Trial.Work. The test must call Trial.Run once.
 func EachStep(t *testing.T, test func(*testing.T, *Trial)) {
 	for _, fault := range []Fault{KillHolder, FreezeHolder, KillLeader, LoseMessage} {

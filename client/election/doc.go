@@ -12,6 +12,6 @@
 //	return schedule(term.Context())
 //
 // Like any holder of a lock, a leader may act only until its [Term.Context] ends. A leader that was
-// suspended may still write later. Resources that must refuse such writes need the leader's fencing
+// suspended may still write later. Resources that must reject such writes need the leader's fencing
 // token: see package lockstep/client/fence.
 package election

@@ -31,8 +31,8 @@ func Run(ctx context.Context, c *client.Client, path string, lead func(ctx conte
 	owner := c.NewOwner()
 	for tries := 0; ctx.Err() == nil; tries++ {
 		grant, err := c.Acquire(ctx, path, append([]client.LockOption{client.WithOwner(owner)}, options...)...)
-		refused := errors.Is(err, client.ReasonDeadlock)
-		if !refused { // a candidate that had to give way keeps its age, so that it eventually wins
+		rejected := errors.Is(err, client.ReasonDeadlock)
+		if !rejected { // a candidate that had to give way keeps its age, so that it eventually wins
 			owner = c.NewOwner()
 		}
 		if err == nil {
@@ -43,7 +43,7 @@ func Run(ctx context.Context, c *client.Client, path string, lead func(ctx conte
 				return err
 			}
 		}
-		if err != nil && !refused && !client.Retryable(err) && !errors.Is(err, client.ReasonNotHeld) && ctx.Err() == nil {
+		if err != nil && !rejected && !client.Retryable(err) && !errors.Is(err, client.ReasonNotHeld) && ctx.Err() == nil {
 			return err
 		}
 		c.Backoff(ctx, tries)

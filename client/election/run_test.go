@@ -76,7 +76,7 @@ func TestRunEnds(t *testing.T) {
 	})
 }
 
-// The schemes wait-die and wound-wait refuse a candidate that would wait for an older one. Run
+// The schemes wait-die and wound-wait reject a candidate that would wait for an older one. Run
 // campaigns until it leads nevertheless, with the age of its first attempt.
 func TestRunCampaignsWhereItMayNotWait(t *testing.T) {
 	for _, scheme := range []client.Deadlocks{client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
@@ -110,7 +110,7 @@ func TestRunCampaignsWhereItMayNotWait(t *testing.T) {
 	}
 }
 
-func TestRunKeepsItsAgeWhileItIsRefused(t *testing.T) {
+func TestRunKeepsItsAgeWhileItIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		candidate, _ := c.Connect(t)
@@ -123,7 +123,7 @@ func TestRunKeepsItsAgeWhileItIsRefused(t *testing.T) {
 		go func() { result <- election.Run(ctx, candidate, role, nil) }()
 		<-c.Clocks().Mono.After(10 * time.Second)
 		_, err = s.Lock(role, client.WithMode(client.ModeShared)).Acquire(t.Context())
-		require.NoError(t, err, "the candidate is refused, and does not wait")
+		require.NoError(t, err, "the candidate is rejected, and does not wait")
 		require.NoError(t, older.Release(t.Context()))
 		<-c.Clocks().Mono.After(10 * time.Second)
 		waiting, err := inspect.New(candidate).Explain(t.Context(), role, 10)

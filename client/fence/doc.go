@@ -3,10 +3,10 @@
 // or database.
 //
 // A lock service cannot stop a process that was suspended, lost its lock meanwhile, and then
-// finishes an old write. Only the resource can refuse that write. Every grant has a token, which is
+// finishes an old write. Only the resource can reject that write. Every grant has a token, which is
 // higher than those of all earlier grants of the lock, and a floor, the token of the last
 // incompatible grant before it. Writers pass both. The guard stores the highest floor that it has
-// seen for each resource, and refuses a write whose token is not above it.
+// seen for each resource, and rejects a write whose token is not above it.
 //
 // # What is promised
 //
@@ -16,7 +16,7 @@
 //   - The highest floor only rises, and it is stored before the check succeeds. A
 //     guard that loses its store loses its promise.
 //   - Compatible holders do not exclude each other: two shared holders with the
-//     tokens 5 and 6 have the same floor and may both write. (Refusing everything
+//     tokens 5 and 6 have the same floor and may both write. (Rejecting everything
 //     below the highest token would be wrong for them.)
 //
 // # What is not promised

@@ -8,7 +8,7 @@ import (
 	"lockstep/client/fence"
 )
 
-// The guard refuses a late write of a previous holder.
+// The guard rejects a late write of a previous holder.
 func ExampleGuard() {
 	ctx := context.Background()
 	guard := fence.New(new(fence.Memory)) // at the resource

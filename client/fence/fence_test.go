@@ -73,7 +73,7 @@ func TestGuard(t *testing.T) {
 	}
 }
 
-func TestGuardRefusesNonsense(t *testing.T) {
+func TestGuardRejectsNonsense(t *testing.T) {
 	g := fence.New(new(fence.Memory))
 	for name, c := range map[string]struct {
 		resource     string

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	// ErrStale is wrapped by the *StaleError that refuses a late write.
+	// ErrStale is wrapped by the *StaleError that rejects a late write.
 	ErrStale = errors.New("fence: the lock has a newer holder")
 	// ErrInvalid means that the resource has no name, the token is 0, or the floor is not below the
 	// token. No grant has such a token or floor.
@@ -22,7 +22,7 @@ var (
 	ErrConflict = errors.New("fence: conflict with another transaction; roll back and try again")
 )
 
-// StaleError describes a refused write. It wraps ErrStale.
+// StaleError describes a rejected write. It wraps ErrStale.
 type StaleError struct {
 	Resource string
 	// Token is the token of the write. Highest is the highest floor that the guard had seen.
@@ -45,7 +45,7 @@ type Store interface {
 	Raise(ctx context.Context, resource string, floor client.Token) (highest client.Token, err error)
 }
 
-// Guard refuses late writes. It is safe for concurrent use, and any number of guards may share a
+// Guard rejects late writes. It is safe for concurrent use, and any number of guards may share a
 // Store.
 type Guard struct {
 	store Store
@@ -54,14 +54,14 @@ type Guard struct {
 	rejected atomic.Uint64
 }
 
-// Rejected returns how many writes the guard has refused with a *StaleError, for metrics. Lockstep's nodes
+// Rejected returns how many writes the guard has rejected with a *StaleError, for metrics. Lockstep's nodes
 // do not see these writes.
 func (g *Guard) Rejected() uint64 { return g.rejected.Load() }
 
 // New returns a guard that keeps the floors in store.
 func New(store Store) *Guard { return &Guard{store: store, busy: locks{held: make(map[string]*entry)}} }
 
-// Check stores the floor, and refuses the write with a *StaleError if its token is not above the
+// Check stores the floor, and rejects the write with a *StaleError if its token is not above the
 // highest floor seen. The highest floor is itself the token of a grant that a later one excludes.
 // After any other error the outcome is unknown: do not write then, either.
 func (g *Guard) Check(ctx context.Context, resource string, token, floor client.Token) error {
@@ -80,7 +80,7 @@ func (g *Guard) Check(ctx context.Context, resource string, token, floor client.
 }
 
 // Install is the write barrier: it excludes all earlier incompatible holders before the new holder
-// has written anything. Like Check, it refuses a holder that is itself too late.
+// has written anything. Like Check, it rejects a holder that is itself too late.
 func (g *Guard) Install(ctx context.Context, resource string, token, floor client.Token) error {
 	return g.Check(ctx, resource, token, floor)
 }
@@ -115,7 +115,7 @@ func validate(resource string, token, floor client.Token) error {
 
 func checkToken(resource string, token, highest client.Token) error {
 	if token <= highest {
-		probe.Reached(probe.FenceRefusedThePast)
+		probe.Reached(probe.FenceRejectedThePast)
 		return &StaleError{Resource: resource, Token: token, Highest: highest}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 )
 
 // Memory is a Store in the process's memory. It is for tests, and for resources that also end with
-// the process: after a restart it would accept writes that it refused before. The zero Memory is
+// the process: after a restart it would accept writes that it rejected before. The zero Memory is
 // ready for use.
 type Memory struct {
 	mu     sync.Mutex

@@ -1,4 +1,4 @@
--- Fencing for MySQL (from 8.0.29) and MariaDB: the database refuses the late write of a holder that has lost its lock.
+-- Fencing for MySQL (from 8.0.29) and MariaDB: the database rejects the late write of a holder that has lost its lock.
 --
 -- Install it with `mysql DATABASE < mysql.sql`. A second installation changes nothing.
 -- Callers need the right EXECUTE, and SELECT, INSERT and UPDATE on the table. The protected tables must use InnoDB.

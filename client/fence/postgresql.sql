@@ -1,7 +1,7 @@
--- Fencing for PostgreSQL: the database refuses the late write of a holder that has lost its lock.
+-- Fencing for PostgreSQL: the database rejects the late write of a holder that has lost its lock.
 --
 -- Install it with `psql -1 -v ON_ERROR_STOP=1 -f postgresql.sql`. A second installation keeps all floors.
--- Callers need the rights SELECT, INSERT and UPDATE on the table.
+-- Callers need the permissions SELECT, INSERT and UPDATE on the table.
 --
 --   BEGIN;
 --   SELECT lockstep_fence('/orders/42', 7, 6); -- resource, token, floor

@@ -33,7 +33,7 @@ const maxAttempts = 10
 //
 // The files postgresql.sql and mysql.sql in this directory make the same check for other languages,
 // in the same table. On MySQL, create the table with mysql.sql and not with Create. MySQL's default
-// collation gives "/a" and "/A" one floor, so the holder of one may be refused because of the other.
+// collation gives "/a" and "/A" one floor, so the holder of one may be rejected because of the other.
 type SQL struct {
 	// Table is the name of the table, "lockstep_fence" if empty. It is inserted into statements as
 	// it is, so it must not come from untrusted input.
@@ -57,7 +57,7 @@ func (s SQL) Create(ctx context.Context, db *sql.DB) error {
 	return nil
 }
 
-// Check stores the floor, and refuses the write with a *StaleError if its token is not above the
+// Check stores the floor, and rejects the write with a *StaleError if its token is not above the
 // highest floor seen. It runs inside the caller's transaction: the caller's writes are committed
 // together with the floor, and no other guarded transaction on the resource comes between. After
 // any error the caller must roll back. After ErrConflict it may try again.

@@ -12,7 +12,7 @@ import (
 //lockstep:copy grantInfo(*lockstepv1.Grant) client.GrantInfo TraceID=TraceId
 //lockstep:copy waiterInfo(*lockstepv1.Waiter) client.WaiterInfo Cluster=-
 //lockstep:copy explanation(*lockstepv1.Explanation) *Explanation Lock=- Sessions=- Read=-
-//lockstep:copy explained(*lockstepv1.ExplainedWaiter) ExplainedWaiter WaiterInfo=Waiter Blockers=InTheWay
+//lockstep:copy explained(*lockstepv1.ExplainedWaiter) ExplainedWaiter WaiterInfo=Waiter
 //lockstep:copy blockingLock(*lockstepv1.BlockingLock) BlockingLock Cluster=-
 
 func position(p *lockstepv1.Position) client.Position {

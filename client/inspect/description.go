@@ -17,13 +17,13 @@ type Description struct {
 // DescribedHolder describes a grant.
 type DescribedHolder struct {
 	Grant client.GrantInfo `json:"grant"`
-	// Says names the holder. Outlook says whether it is alive, and when the lock is freed if nobody acts.
-	Says    string `json:"says"`
+	// Summary names the holder. Outlook says whether it is alive, and when the lock is freed if nobody acts.
+	Summary string `json:"summary"`
 	Outlook string `json:"outlook"`
-	// IfAsked says what admin.Client.Revoke would do, and IfTaken what Break would do. Each is empty if that call is of no use.
-	IfAsked string `json:"if_asked,omitempty"`
-	IfTaken string `json:"if_taken,omitempty"`
-	// MayRevoke is set if the caller has the right to these calls.
+	// IfRevoked says what admin.Client.Revoke would do, and IfForced what Break would do. Each is empty if that call is of no use.
+	IfRevoked string `json:"if_revoked,omitempty"`
+	IfForced  string `json:"if_forced,omitempty"`
+	// MayRevoke is set if the caller has the permission to these calls.
 	MayRevoke bool `json:"may_revoke"`
 	// WaitsFor is the lock for which the holder waits, itself or in a nested session.
 	WaitsFor string `json:"waits_for,omitempty"`
@@ -31,14 +31,14 @@ type DescribedHolder struct {
 
 // DescribedRequest describes a waiting request.
 type DescribedRequest struct {
-	Waiter client.WaiterID `json:"waiter"`
-	Says   string          `json:"says"`
-	// Because lists the reasons why it waits. Each continues the word "because".
-	Because []string `json:"because"`
+	Waiter  client.WaiterID `json:"waiter"`
+	Summary string          `json:"summary"`
+	// Reasons lists why it waits. Each continues the word "because".
+	Reasons []string `json:"reasons"`
 }
 
 // Advice is a command for a shell, and its effect.
 type Advice struct {
 	Command string `json:"command"`
-	Does    string `json:"does"`
+	Effect  string `json:"effect"`
 }

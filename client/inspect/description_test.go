@@ -39,7 +39,7 @@ func TestDescriptionFollowsNestedSessionsAlsoWithoutAQuorum(t *testing.T) {
 		assert.Equal(t, "/deploy/prod is held by ci-7 for 1m10s; 1 has waited for 10s. ci-7 is itself waiting for /db, in a nested session.",
 			x.Description.Summary)
 		assert.True(t, x.Waiters[0].Blockers[0].Nested)
-		assert.Contains(t, x.Description.Holders[0].IfTaken, "after a lock delay of 1s")
+		assert.Contains(t, x.Description.Holders[0].IfForced, "after a lock delay of 1s")
 		assert.Equal(t, "lockstep explain /db", x.Description.Advice[0].Command)
 
 		for _, node := range c.Followers() {
@@ -51,7 +51,7 @@ func TestDescriptionFollowsNestedSessionsAlsoWithoutAQuorum(t *testing.T) {
 			require.NoError(t, err)
 			assert.Contains(t, x.Description.Summary, "nobody can take it exclusively, because /deploy/prod is held")
 			require.Len(t, x.Description.Holders, 1)
-			assert.Contains(t, x.Description.Holders[0].Says, "ci-7 has held /deploy/prod")
+			assert.Contains(t, x.Description.Holders[0].Summary, "ci-7 has held /deploy/prod")
 			assert.Contains(t, x.Description.Holders[0].Outlook, "does not know when its last heartbeat came")
 		}
 	})
@@ -74,7 +74,7 @@ func TestDescriptionOfALeaseAgreesWithTheService(t *testing.T) {
 		assert.Contains(t, other().Outlook, "cannot be extended")
 		require.NoError(t, admin.New(one).Break(t.Context(), "/a", lease.Token()))
 		assert.Contains(t, other().Outlook, "cannot be extended")
-		assert.Empty(t, other().IfAsked)
+		assert.Empty(t, other().IfRevoked)
 		require.Error(t, lease.Extend(t.Context(), 0))
 	})
 }
@@ -85,9 +85,9 @@ func TestDescriptionShowsOnlyWhatThePrincipalMaySee(t *testing.T) {
 		blockedDeployment(t, c)
 		operator, _ := c.Connect(t)
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Rules: []admin.AccessRule{
-			{Principal: "operator", Path: "/", Rights: admin.RightAdmin | admin.RightAcquire | admin.RightRead},
-			{Principal: "guest", Path: "/deploy", Rights: admin.RightRead},
-			{Principal: "guest", Path: "/db/users", Rights: admin.RightRead},
+			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin | admin.PermissionAcquire | admin.PermissionRead},
+			{Principal: "guest", Path: "/deploy", Permissions: admin.PermissionRead},
+			{Principal: "guest", Path: "/db/users", Permissions: admin.PermissionRead},
 		}}, 0, false))
 		guest, _ := c.ConnectAs(t, "guest")
 		x, err := inspect.New(guest).Describe(t.Context(), "/deploy/prod", 5)

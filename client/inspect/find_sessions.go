@@ -9,7 +9,7 @@ import (
 	"lockstep/client/internal/backend"
 )
 
-// maxSessionsPerRequest is how many sessions one request asks for. About that many fit into an answer.
+// maxSessionsPerRequest is how many sessions one request asks for. About that many fit into a response.
 const maxSessionsPerRequest = 500
 
 // FindSessions returns the sessions and leases with these numbers, such as the holders of some locks, in ascending order. It leaves
@@ -37,17 +37,17 @@ func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts 
 		if err != nil {
 			return nil, err
 		}
-		answered := len(asked)
+		responded := len(asked)
 		for _, s := range l.GetSessions() {
 			at, is := slices.BinarySearch(asked, s.GetSession())
 			if is { // ignore sessions that were not requested
 				found, at = append(found, api.SessionInfo(s)), at+1
 			}
 			if l.GetMore() {
-				answered = at
+				responded = at
 			}
 		}
-		rest = rest[answered:]
+		rest = rest[responded:]
 	}
 	return found, nil
 }

@@ -16,11 +16,11 @@ type LockOrder uint8
 const (
 	// LocksByPath is the order of [client.Client.ListLocks].
 	LocksByPath LockOrder = iota
-	// LocksByWaiters starts with most waiters, then most refused attempts, then the oldest grant.
+	// LocksByWaiters starts with most waiters, then most rejected attempts, then the oldest grant.
 	LocksByWaiters
 	// LocksByAge starts with the oldest grant.
 	LocksByAge
-	// LocksByWait starts with the oldest waiter. Callers that poll count from Attempts.RefusedSince.
+	// LocksByWait starts with the oldest waiter. Callers that poll count from Attempts.RejectedSince.
 	LocksByWait
 )
 

@@ -23,7 +23,7 @@ const (
 	maxRoots     = 500
 )
 
-// matches is one cluster's answer to a search. alone is set if the cluster has applied Skip and Limit.
+// matches is one cluster's response to a search. alone is set if the cluster has applied Skip and Limit.
 type matches struct {
 	*lockstepv1.LockList
 	alone bool
@@ -93,7 +93,7 @@ func (o LockOrder) compare(a, b client.LockInfo) int {
 	byAge, order := cmp.Compare(heldFor(b), heldFor(a)), 0
 	switch o {
 	case LocksByWaiters:
-		order = cmp.Or(cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Refused, a.Attempts.Refused), byAge)
+		order = cmp.Or(cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Rejected, a.Attempts.Rejected), byAge)
 	case LocksByAge:
 		order = byAge
 	case LocksByWait:
@@ -115,7 +115,7 @@ func heldFor(l client.LockInfo) time.Duration {
 // wantedFor returns how long somebody has waited or polled for a lock, or -1 if nobody does.
 func wantedFor(l client.LockInfo) time.Duration {
 	age := time.Duration(-1)
-	for _, since := range []client.LogTime{l.WaitingSince, l.Attempts.RefusedSince} {
+	for _, since := range []client.LogTime{l.WaitingSince, l.Attempts.RejectedSince} {
 		if since != 0 {
 			age = max(age, l.Now.Sub(since))
 		}

@@ -86,7 +86,7 @@ func TestCallersThatDoNotWaitAreCounted(t *testing.T) {
 		}
 		x, err := inspect.New(poller).Explain(t.Context(), "/job", 1)
 		require.NoError(t, err)
-		assert.EqualValues(t, 20, x.Lock.Attempts.Refused)
+		assert.EqualValues(t, 20, x.Lock.Attempts.Rejected)
 		graph, err := inspect.New(poller).WaitGraph(t.Context(), "/", 0)
 		require.NoError(t, err)
 		require.Len(t, graph.Roots, 1)

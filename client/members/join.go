@@ -124,7 +124,7 @@ func (m *Membership) gateMoved(gate string) error {
 		return &client.Error{Op: "pass", Path: gate, Err: client.ErrLost, Detail: "the group has moved to another cluster: join again"}
 	}
 	return &client.Error{
-		Op: "pass", Path: gate, Err: client.ErrInvalid, Reason: client.ReasonApart,
+		Op: "pass", Path: gate, Err: client.ErrInvalid, Reason: client.ReasonCrossShard,
 		Detail: "the group is a spread namespace, but its members need one cluster: use a path below it as the group",
 	}
 }

@@ -148,7 +148,7 @@ func TestAMemberThatHasStoppedDoesNotStayListed(t *testing.T) {
 	})
 }
 
-func TestRefusals(t *testing.T) {
+func TestRejections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
 		for _, call := range []struct {

@@ -18,7 +18,7 @@ type options struct {
 	lock  []client.LockOption
 }
 
-// WithRetry also runs a tick that has failed or was never finished. The job must then be safe to repeat.
+// WithRetry also runs a run that has failed or was never finished. The job must then be safe to repeat.
 func WithRetry() Option { return func(o *options) { o.retry = true } }
 
 // WithLock passes options to the lock that Do takes, such as client.WithWait or client.WithHold. The lock must stay exclusive.
@@ -34,13 +34,13 @@ func optionsOf(opts []Option) options {
 	return o
 }
 
-// Do runs job under the lock at path, unless the tick with this ID has been started before. It waits while another run holds the
-// lock. A nil error means that the tick is done, and ran reports whether this call has called job. The context of job ends as in
-// client.Client.Do. If job panics, the tick stays unfinished. Do is safe for concurrent use.
+// Do runs job under the lock at path, unless the run with this ID has been started before. It waits while another run holds the
+// lock. A nil error means that the run is done, and ran reports whether this call has called job. The context of job ends as in
+// client.Client.Do. If job panics, the run stays unfinished. Do is safe for concurrent use.
 //
 // Errors:
 //   - [ErrUnfinished], [ErrFailed], [ErrTooOld], [ErrNoRecord]: the record forbids the run.
-//   - The error of job. The tick is recorded as failed.
+//   - The error of job. The run is recorded as failed.
 //   - Any error of [CheckID], client.Client.Do and client.Grant.SetValue. Calling Do again is always safe.
 func Do(
 	ctx context.Context, c *client.Client, path, id string, job func(context.Context, *client.Grant) error, opts ...Option,
@@ -60,7 +60,7 @@ func Do(
 	return ran, err
 }
 
-// Done reports whether the record at path has the tick as done. It takes no lock. It returns ErrNoRecord, or an error of
+// Done reports whether the record at path has the run as done. It takes no lock. It returns ErrNoRecord, or an error of
 // client.Client.Value.
 func Done(ctx context.Context, c *client.Client, path, id string) (bool, error) {
 	r, _, err := read(ctx, c, path)
@@ -83,7 +83,7 @@ func read(ctx context.Context, c *client.Client, path string) (*record, client.V
 	return r, value.Version, nil
 }
 
-// Run is a tick that this process has started. It is not safe for concurrent use.
+// Run is a run that this process has started. It is not safe for concurrent use.
 type Run struct {
 	client *client.Client
 	grant  *client.Grant
@@ -91,8 +91,8 @@ type Run struct {
 	id     string
 }
 
-// Begin is the first half of Do, for a caller that has its own exclusive grant. It records the tick as started. The caller
-// then runs the job, and calls Finish. If the tick is done, both results are nil. One grant may have one Run at a time.
+// Begin is the first half of Do, for a caller that has its own exclusive grant. It records the run as started. The caller
+// then runs the job, and calls Finish. If the run is done, both results are nil. One grant may have one Run at a time.
 func Begin(ctx context.Context, c *client.Client, g *client.Grant, id string, opts ...Option) (*Run, error) {
 	if err := CheckID(id); err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func Begin(ctx context.Context, c *client.Client, g *client.Grant, id string, op
 	return run, nil
 }
 
-// Finish records the tick as done or as failed. It returns the errors of client.Grant.SetValue. The tick may then stay unfinished.
+// Finish records the run as done or as failed. It returns the errors of client.Grant.SetValue. The run may then stay unfinished.
 func (r *Run) Finish(ctx context.Context, succeeded bool) error {
 	outcome := failed
 	if succeeded {
@@ -137,7 +137,7 @@ func (r *Run) write(ctx context.Context, opts ...client.ValueOption) error {
 	data := r.record.encode()
 	for tries := 0; ; tries++ {
 		_, err := r.grant.SetValue(ctx, data, opts...)
-		if tries > 0 && errors.Is(err, client.ReasonValueChanged) { // an earlier try may have lost only its answer
+		if tries > 0 && errors.Is(err, client.ReasonValueChanged) { // an earlier try may have lost only its response
 			if value, unread := r.client.Value(ctx, r.grant.Path()); unread == nil && bytes.Equal(value.Data, data) {
 				return nil
 			}

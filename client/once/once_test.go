@@ -80,30 +80,30 @@ func TestAtLeastOnceAtEachStep(t *testing.T) {
 	})
 }
 
-func TestRefusals(t *testing.T) {
+func TestRejections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, ctx := clienttest.Start(t, nodestest.Config{}), t.Context()
 		c, _ := cluster.Connect(t)
-		refused := func(want error, path, id string, opts ...once.Option) {
+		rejected := func(want error, path, id string, opts ...once.Option) {
 			t.Helper()
 			ran, err := once.Do(ctx, c, path, id, nothing, opts...)
 			assert.ErrorIs(t, err, want)
 			assert.False(t, ran)
 		}
 		for _, id := range []string{"", "a b", "a\n", "é", strings.Repeat("x", once.MaxID+1)} {
-			refused(client.ErrInvalid, report, id)
+			rejected(client.ErrInvalid, report, id)
 		}
-		refused(client.ReasonNotExclusive, report, "1", once.WithLock(client.WithMode(client.ModeShared)))
+		rejected(client.ReasonNotExclusive, report, "1", once.WithLock(client.WithMode(client.ModeShared)))
 
 		_, err := once.Do(ctx, c, report, "1", func(context.Context, *client.Grant) error { return assert.AnError })
 		require.ErrorIs(t, err, assert.AnError)
-		refused(once.ErrFailed, report, "1")
+		rejected(once.ErrFailed, report, "1")
 		assert.Panics(t, func() { _, _ = once.Do(ctx, c, report, "1", nil, once.WithRetry()) })
-		refused(once.ErrUnfinished, report, "1")
+		rejected(once.ErrUnfinished, report, "1")
 
 		version, err := cluster.Session(t).SetValue(ctx, "/config", []byte("100"))
 		require.NoError(t, err)
-		refused(once.ErrNoRecord, "/config", "1", once.WithRetry())
+		rejected(once.ErrNoRecord, "/config", "1", once.WithRetry())
 		value, err := c.Value(ctx, "/config")
 		require.NoError(t, err)
 		assert.Equal(t, version, value.Version)

@@ -10,15 +10,15 @@ import (
 
 // A full record with the longest IDs and hosts fits into client.MaxValue.
 const (
-	// MaxTicks is how many ticks a record keeps.
-	MaxTicks = 32
-	// MaxID is the maximum length of a tick's ID in bytes.
+	// MaxRuns is how many run IDs a record keeps.
+	MaxRuns = 32
+	// MaxID is the maximum length of a run ID in bytes.
 	MaxID   = 80
 	maxHost = 32
 )
 
 const (
-	header = "lockstep ticks 1"
+	header = "lockstep runs 1"
 	// timeShape is the form of an ID that is a time. Each 0 stands for a digit. Such IDs sort as their times do.
 	timeShape = "0000-00-00T00:00:00Z"
 )
@@ -31,17 +31,17 @@ const (
 	failed  state = "failed"
 )
 
-type tick struct {
+type entry struct {
 	state    state
 	id, host string
 }
 
 // record is the value of a job's lock. client/DESIGN.md describes its format.
 type record struct {
-	// forgotten is the time up to which ticks may have been dropped, or empty.
+	// forgotten is the time up to which run IDs may have been dropped, or empty.
 	forgotten string
-	// ticks are in the order of their first start.
-	ticks []tick
+	// runs are in the order of their first start.
+	runs []entry
 }
 
 // CheckID returns an error with client.ErrInvalid unless id has 1 to MaxID printable ASCII characters, and no space.
@@ -50,7 +50,7 @@ func CheckID(id string) error {
 		return nil
 	}
 	return &client.Error{
-		Err: client.ErrInvalid, Detail: fmt.Sprintf("invalid tick %.100q: want 1 to %d printable ASCII characters, and no space", id, MaxID),
+		Err: client.ErrInvalid, Detail: fmt.Sprintf("invalid run ID %.100q: want 1 to %d printable ASCII characters, and no space", id, MaxID),
 	}
 }
 
@@ -84,8 +84,8 @@ func parse(data []byte) (*record, error) {
 		switch {
 		case i == 0 && len(words) == 2 && words[0] == "forgotten" && isTime(words[1]):
 			r.forgotten = words[1]
-		case isTick(words) && r.find(words[1]) == nil && len(r.ticks) < MaxTicks:
-			r.ticks = append(r.ticks, tick{state: state(words[0]), id: words[1], host: words[2]})
+		case isRun(words) && r.find(words[1]) == nil && len(r.runs) < MaxRuns:
+			r.runs = append(r.runs, entry{state: state(words[0]), id: words[1], host: words[2]})
 		default:
 			return nil, fmt.Errorf("%w: correct or remove line %d", ErrNoRecord, i+2)
 		}
@@ -93,7 +93,7 @@ func parse(data []byte) (*record, error) {
 	return r, nil
 }
 
-func isTick(words []string) bool {
+func isRun(words []string) bool {
 	return len(words) == 3 && slices.Contains([]state{started, done, failed}, state(words[0])) &&
 		isWord(words[1], MaxID) && isWord(words[2], maxHost)
 }
@@ -103,28 +103,28 @@ func (r *record) encode() []byte {
 	if r.forgotten != "" {
 		data = fmt.Appendf(data, "forgotten %s\n", r.forgotten)
 	}
-	for _, t := range r.ticks {
+	for _, t := range r.runs {
 		data = fmt.Appendf(data, "%s %s %s\n", t.state, t.id, t.host)
 	}
 	return data
 }
 
-func (r *record) find(id string) *tick {
-	for i := range r.ticks {
-		if r.ticks[i].id == id {
-			return &r.ticks[i]
+func (r *record) find(id string) *entry {
+	for i := range r.runs {
+		if r.runs[i].id == id {
+			return &r.runs[i]
 		}
 	}
 	return nil
 }
 
-// start marks a tick as started if it has to run, and reports whether it has.
+// start marks a run as started if it has to run, and reports whether it has.
 func (r *record) start(id, host string, retry bool) (bool, error) {
 	switch t := r.find(id); {
 	case t == nil && isTime(id) && id <= r.forgotten:
-		return false, fmt.Errorf("%w: ticks up to %s are forgotten; check the clocks of the hosts", ErrTooOld, r.forgotten)
+		return false, fmt.Errorf("%w: run IDs up to %s are forgotten; check the clocks of the hosts", ErrTooOld, r.forgotten)
 	case t == nil:
-		r.ticks = append(r.ticks, tick{state: started, id: id, host: host})
+		r.runs = append(r.runs, entry{state: started, id: id, host: host})
 		r.trim()
 	case t.state == done:
 		return false, nil
@@ -138,15 +138,15 @@ func (r *record) start(id, host string, retry bool) (bool, error) {
 	return true, nil
 }
 
-// trim drops the first tick of a record that has one too many.
+// trim drops the first run of a record that has one too many.
 func (r *record) trim() {
-	if len(r.ticks) <= MaxTicks {
+	if len(r.runs) <= MaxRuns {
 		return
 	}
-	dropped := r.ticks[0].id
-	r.ticks = r.ticks[1:]
-	// A tick that ran before an earlier one may come from a clock in the future. It must not block all ticks up to its time.
-	ahead := slices.ContainsFunc(r.ticks, func(t tick) bool { return isTime(t.id) && t.id < dropped })
+	dropped := r.runs[0].id
+	r.runs = r.runs[1:]
+	// A entry that ran before an earlier one may come from a clock in the future. It must not block all run IDs up to its time.
+	ahead := slices.ContainsFunc(r.runs, func(t entry) bool { return isTime(t.id) && t.id < dropped })
 	if isTime(dropped) && !ahead {
 		r.forgotten = max(r.forgotten, dropped)
 	}

@@ -14,11 +14,11 @@ import (
 
 func TestTheLargestRecordFitsIntoAValue(t *testing.T) {
 	r := record{forgotten: timeShape}
-	for i := range 2 * MaxTicks {
+	for i := range 2 * MaxRuns {
 		_, err := r.start(fmt.Sprintf("%0*d", MaxID, i), strings.Repeat("h", maxHost), false)
 		require.NoError(t, err)
 	}
-	assert.Len(t, r.ticks, MaxTicks)
+	assert.Len(t, r.runs, MaxRuns)
 	assert.LessOrEqual(t, len(r.encode()), client.MaxValue)
 }
 

@@ -43,7 +43,7 @@ func New(c *client.Client, path string, limit int, window time.Duration) *Limite
 func (l *Limiter) Wait(ctx context.Context, n int) error {
 	for tries := 0; ; tries++ {
 		err := l.take(ctx, n)
-		if !isRefusal(err) {
+		if !isRejection(err) {
 			return err
 		}
 		l.client.Backoff(ctx, tries) // take reports the end of ctx
@@ -53,14 +53,14 @@ func (l *Limiter) Wait(ctx context.Context, n int) error {
 // Allow takes n permits if they are free and nobody waits, and reports whether it has. It returns the same errors as Wait.
 func (l *Limiter) Allow(ctx context.Context, n int) (bool, error) {
 	err := l.take(ctx, n, client.WithWait(0))
-	if isRefusal(err) {
+	if isRejection(err) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// isRefusal reports whether the permits were not free, or their window was over before the answer arrived.
-func isRefusal(err error) bool {
+// isRejection reports whether the permits were not free, or their window was over before the response arrived.
+func isRejection(err error) bool {
 	return errors.Is(err, client.ErrHeld) || errors.Is(err, client.ErrLost)
 }
 

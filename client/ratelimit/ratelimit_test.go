@@ -95,7 +95,7 @@ func TestManyWaitersUnderEachDeadlockScheme(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestRejections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -13,7 +13,7 @@ import (
 // skewed is a clock whose rate differs from that of true time by ppm millionths.
 type skewed struct{ offset, ppm int64 }
 
-func drawSkewed(t *rapid.T, label string) skewed {
+func generateSkewed(t *rapid.T, label string) skewed {
 	return skewed{
 		offset: rapid.Int64Range(0, int64(time.Hour)).Draw(t, label+" offset"),
 		ppm:    rapid.Int64Range(1_000_000-validity.RatePercent*10_000, 1_000_000+validity.RatePercent*10_000).Draw(t, label+" rate"),
@@ -41,11 +41,11 @@ func (c skewed) reading(truth int64) validity.Reading {
 	return validity.Reading{Mono: time.Unix(0, now), Boot: time.Duration(now), Wall: time.Unix(0, now)}
 }
 
-// beat is a heartbeat in true time: when it is sent, how long it and its answer travel, and whether
-// the answer arrives.
+// beat is a heartbeat in true time: when it is sent, how long it and its response travel, and whether
+// the response arrives.
 type beat struct {
-	sent, there, back int64
-	lost, answerLost  bool
+	sent, there, back  int64
+	lost, responseLost bool
 }
 
 // TestProp_NeverValidWhenServiceMayExpire exchanges heartbeats with any delays and losses between
@@ -55,7 +55,7 @@ func TestProp_NeverValidWhenServiceMayExpire(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ttl := time.Duration(rapid.Int64Range(int64(3*time.Second), int64(24*time.Hour)).Draw(t, "ttl"))
 		grace := time.Duration(rapid.Int64Range(int64(validity.MinGrace(ttl)), int64(ttl)-1).Draw(t, "grace"))
-		client, server := drawSkewed(t, "client"), drawSkewed(t, "server")
+		client, server := generateSkewed(t, "client"), generateSkewed(t, "server")
 		length := validity.SessionLength(ttl, grace)
 
 		span := validity.Since(client.reading(0), length)
@@ -64,18 +64,18 @@ func TestProp_NeverValidWhenServiceMayExpire(t *testing.T) {
 		for range rapid.IntRange(0, 20).Draw(t, "beats") {
 			truth += rapid.Int64Range(0, int64(ttl)).Draw(t, "pause")
 			b := beat{
-				sent:       truth,
-				there:      rapid.Int64Range(0, int64(ttl)).Draw(t, "there"),
-				back:       rapid.Int64Range(0, int64(2*ttl)).Draw(t, "back"),
-				lost:       rapid.Bool().Draw(t, "lost"),
-				answerLost: rapid.Bool().Draw(t, "answer lost"),
+				sent:         truth,
+				there:        rapid.Int64Range(0, int64(ttl)).Draw(t, "there"),
+				back:         rapid.Int64Range(0, int64(2*ttl)).Draw(t, "back"),
+				lost:         rapid.Bool().Draw(t, "lost"),
+				responseLost: rapid.Bool().Draw(t, "answer lost"),
 			}
 			arrives := b.sent + b.there
 			if b.lost || arrives >= expiry {
 				continue // never acknowledged
 			}
 			expiry = max(expiry, server.reaches(arrives, ttl))
-			if !b.answerLost {
+			if !b.responseLost {
 				// Answers may overtake each other, so the client keeps the span that is valid
 				// longer.
 				now := client.reading(arrives + b.back)
@@ -97,7 +97,7 @@ func TestProp_NeverValidWhenServiceMayExpire(t *testing.T) {
 func TestProp_NeverValidPastTheHold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		hold := time.Duration(rapid.Int64Range(1, int64(24*time.Hour)).Draw(t, "hold"))
-		client, server := drawSkewed(t, "client"), drawSkewed(t, "server")
+		client, server := generateSkewed(t, "client"), generateSkewed(t, "server")
 		sent := rapid.Int64Range(0, int64(time.Hour)).Draw(t, "sent")
 		granted := sent + rapid.Int64Range(0, int64(time.Hour)).Draw(t, "delay")
 

@@ -81,7 +81,7 @@ by its target. Other load on the machine lowers the figures.`,
 		if runs < 1 {
 			return usage("%s: --runs %d: want at least 1", cmd.CommandPath(), runs)
 		}
-		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
+		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
 			b, err := measure(cmd, play, runs)
 			if err != nil {
 				return err
@@ -92,13 +92,13 @@ by its target. Other load on the machine lowers the figures.`,
 	return cmd
 }
 
-func measure(cmd *cobra.Command, play swarm.Play, runs int) (benchmark, error) {
+func measure(cmd *cobra.Command, play swarm.Simulate, runs int) (benchmark, error) {
 	b := benchmark{CPUs: runtime.NumCPU(), Go: runtime.Version(), Runs: runs}
 	for _, t := range targets {
 		recipe := swarm.Recipe{Limits: plan.Limits{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
 		var all []measurement
 		for seed := range uint64(runs) {
-			j, err := play(cmd.Context(), recipe.Draw(seed+1), checker.Options{AllowSmall: true})
+			j, err := play(cmd.Context(), recipe.Generate(seed+1), checker.Options{AllowSmall: true})
 			if err != nil {
 				return b, err
 			}
@@ -119,7 +119,7 @@ func measure(cmd *cobra.Command, play swarm.Play, runs int) (benchmark, error) {
 	return b, nil
 }
 
-func figure(j *checker.Judged, scene plan.Scene) measurement {
+func figure(j *checker.Result, scene plan.Scene) measurement {
 	m := measurement{
 		Unit: "operations/s", Operations: j.Counts.Operations, Virtual: j.Result.World.Virtual, Wall: j.Wall,
 		ByOracle: map[string]float64{},

@@ -108,7 +108,7 @@ func (r *chaosRun) choose(cmd *cobra.Command) (plan.Plan, error) {
 	if r.duration < time.Second {
 		return plan.Plan{}, usage("%s: --time %v: want at least 1s", cmd.CommandPath(), r.duration)
 	}
-	return process.Draw(r.seed, r.duration), nil
+	return process.GeneratePlan(r.seed, r.duration), nil
 }
 
 func (r *chaosRun) run(cmd *cobra.Command) error {
@@ -132,7 +132,7 @@ func (r *chaosRun) run(cmd *cobra.Command) error {
 	out := r.app.stdout
 	fmt.Fprintf(out, "seed %d: %d nodes, %d client processes with %d workers, %d faults in %v\n",
 		r.seed, len(p.Settings.Nodes()), len(p.Clients()), len(p.Workers), len(p.Faults), p.Settings.Duration)
-	j, err := r.play(cmd.Context(), p, process.Config{
+	j, err := r.simulate(cmd.Context(), p, process.Config{
 		Lockstepd: daemon, Agent: []string{self, "agent"}, Dir: dir, Limits: world.HistoryLimits(engine.DefaultLimits()),
 		Mutants: r.mutants, Progress: out,
 	})
@@ -156,8 +156,8 @@ func (r *chaosRun) run(cmd *cobra.Command) error {
 	return errorOf(j.Verdict)
 }
 
-// play runs a plan on real processes and checks the history.
-func (r *chaosRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*checker.Judged, error) {
+// simulate runs a plan on real processes and checks the history.
+func (r *chaosRun) simulate(ctx context.Context, p plan.Plan, cfg process.Config) (*checker.Result, error) {
 	w, err := process.New(p, cfg)
 	if err != nil {
 		return nil, err
@@ -170,9 +170,9 @@ func (r *chaosRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*
 		return nil, err
 	}
 	known := runner.RunResult{World: played.Outcome}
-	known.Inside = monitors.Report{Checks: map[string]uint64{history.OracleReplicaState: played.Compared}}
+	known.Monitors = monitors.Report{Checks: map[string]uint64{history.OracleReplicaState: played.Compared}}
 	for _, says := range played.Disagreements {
-		known.Inside.Findings = append(known.Inside.Findings, history.Finding{Oracle: history.OracleReplicaState, Says: says})
+		known.Monitors.Findings = append(known.Monitors.Findings, history.Finding{Oracle: history.OracleReplicaState, Says: says})
 	}
 	if len(played.Unexpected) > 0 {
 		err = errors.Join(err, errors.New(strings.Join(played.Unexpected, "; ")))
@@ -180,11 +180,11 @@ func (r *chaosRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*
 	if err != nil {
 		known.Broken = err.Error()
 	}
-	return checker.Judge(played.History, p, known, checker.Options{Mutants: r.mutants, AllowSmall: r.plan != "" && !r.strict}), nil
+	return checker.Check(played.History, p, known, checker.Options{Mutants: r.mutants, AllowSmall: r.plan != "" && !r.strict}), nil
 }
 
 // writeChaosReport prints which faults fired and what the oracles found.
-func writeChaosReport(w io.Writer, j *checker.Judged) error {
+func writeChaosReport(w io.Writer, j *checker.Result) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	r := j.Result.World
 	fmt.Fprintf(w, "\nthe cluster recovered %v after healing, with %d log entries\n", r.Settled.Round(100*time.Millisecond), r.Entries)
@@ -199,7 +199,7 @@ func writeChaosReport(w io.Writer, j *checker.Judged) error {
 }
 
 // keepFailure stores the history, the plan and the logs of a failure, and prints where.
-func (r *chaosRun) keepFailure(w io.Writer, dir string, j *checker.Judged) error {
+func (r *chaosRun) keepFailure(w io.Writer, dir string, j *checker.Result) error {
 	to := filepath.Join(r.out, fmt.Sprintf("seed-%d", r.seed))
 	file := filepath.Join(to, "history.jsonl")
 	if err := errors.Join(

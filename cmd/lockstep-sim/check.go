@@ -85,7 +85,7 @@ func (a *app) check(file, page string, steps int, format *render.Format) error {
 	if err != nil {
 		return err
 	}
-	j := checker.Judge(log, plan.Plan{}, runner.RunResult{}, checker.Options{Mutants: log.Header().Mutants, Steps: steps})
+	j := checker.Check(log, plan.Plan{}, runner.RunResult{}, checker.Options{Mutants: log.Header().Mutants, Steps: steps})
 	if page != "" {
 		var text bytes.Buffer
 		if err := timeline.Page(&text, j); err != nil {

@@ -29,7 +29,7 @@ func lied(t *testing.T, old, lie string, n int) string {
 // twice writes a history in which a lock is granted although another session holds it.
 func twice(t *testing.T) string {
 	t.Helper()
-	return lied(t, `"op":6,"outcome":"refused","error":"ErrHeld"`, `"op":6,"outcome":"ok","session":3,"token":"2","floor":"1"`, 1)
+	return lied(t, `"op":6,"outcome":"rejected","error":"ErrHeld"`, `"op":6,"outcome":"ok","session":3,"token":"2","floor":"1"`, 1)
 }
 
 func TestCheck(t *testing.T) {
@@ -56,7 +56,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestCheckRefuses(t *testing.T) {
+func TestCheckRejects(t *testing.T) {
 	damaged := lied(t, `"kind":"fault"`, `"kind":"fruit"`, 1)
 	for _, c := range []struct {
 		name string

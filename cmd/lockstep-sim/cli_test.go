@@ -24,19 +24,19 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 	for _, c := range []struct{ name, args, want string }{
 		{"typo in a command", "swarn", `no such command: "swarn" (did you mean "swarm"?)`},
 		{"typo in a flag", "swarm --seds 3", `no such flag: --seds (did you mean "--seeds"?)`},
-		{"typo in a scene", "draw --seed 1 --scene lood", `did you mean "load"?`},
-		{"typo in a kind", "draw --seed 1 --kinds zombi", `did you mean "zombie"?`},
-		{"unknown bug", "draw --seed 1 --with-mutant M99", `unknown name "M99"`},
+		{"typo in a scene", "generate --seed 1 --scene lood", `did you mean "load"?`},
+		{"typo in a kind", "generate --seed 1 --kinds zombi", `did you mean "zombie"?`},
+		{"unknown bug", "generate --seed 1 --with-mutant M99", `unknown name "M99"`},
 		{"bad shard", "mutants --shard 8/7", "want K/N"},
-		{"unknown oracle", "draw --seed 1 --silent watch", `did you mean "watches"?`},
+		{"unknown oracle", "generate --seed 1 --disable-oracles watch", `did you mean "watches"?`},
 		{"no source", "run", "specify a --seed or a --plan"},
 		{"two sources", "run --seed 1 --plan x", "choose one of --seed and --plan"},
 		{"two kinds of seeds", "swarm --from 1 --seeds-of x", "choose one of --from and --seeds-of"},
-		{"draw what", "draw", "specify a --seed"},
+		{"generate what", "generate", "specify a --seed"},
 		{"no seeds", "swarm --seeds 0", "--seeds 0: want at least 1"},
-		{"no time", "draw --seed 1 --time 0", "--time 0s: want more than 0"},
+		{"no time", "generate --seed 1 --time 0", "--time 0s: want more than 0"},
 		{"less than no time", "swarm --time -5s", "--time -5s: want more than 0"},
-		{"no clients", "draw --seed 1 --clients 0", "--clients 0: want more than 0"},
+		{"no clients", "generate --seed 1 --clients 0", "--clients 0: want more than 0"},
 		{"no attempts", "mutants --seeds 0", "--seeds 0: want at least 1"},
 		{"schedule without a plan", "run --seed 1 --schedule 2", "choose one of --seed and --schedule"},
 		{"no bug left", "mutants --run Q", `no mutant matches "Q"`},
@@ -94,7 +94,7 @@ func TestNoRunIsNoSuccess(t *testing.T) {
 
 func TestDrawPrintsAPlan(t *testing.T) {
 	var out, errs bytes.Buffer
-	require.Zero(t, run([]string{"draw", "--seed", "7", "--kinds", "zombie"}, &out, &errs), errs.String())
+	require.Zero(t, run([]string{"generate", "--seed", "7", "--kinds", "zombie"}, &out, &errs), errs.String())
 	p, err := plan.Parse(out.String())
 	require.NoError(t, err)
 	require.NotEmpty(t, p.Faults)
@@ -107,7 +107,7 @@ func TestDrawPrintsAPlan(t *testing.T) {
 // tla/record.mjs asks for faults by the names that "kinds" lists.
 func TestKindsTakesWholeNames(t *testing.T) {
 	var out, errs bytes.Buffer
-	require.Zero(t, run([]string{"draw", "--seed", "7", "--kinds", "partition shape=split"}, &out, &errs), errs.String())
+	require.Zero(t, run([]string{"generate", "--seed", "7", "--kinds", "partition shape=split"}, &out, &errs), errs.String())
 	p, err := plan.Parse(out.String())
 	require.NoError(t, err)
 	require.NotEmpty(t, p.Faults)

@@ -107,35 +107,35 @@ func TestSwarmThatDoesNotCoverEverythingFails(t *testing.T) {
 }
 
 func TestSwarmInWhichTooLittleHappensFails(t *testing.T) {
-	code, says := swarmWith(t, swarm.Config{Seeds: swarm.SeedsFrom(1, 10), Workers: 1, Gates: true}, machine(func(*host.Run) {}).play(t))
+	code, says := swarmWith(t, swarm.Config{Seeds: swarm.SeedsFrom(1, 10), Workers: 1, Gates: true}, machine(func(*host.Run) {}).simulate(t))
 	assert.Equal(t, 14, code, says)
 	assert.Regexp(t, `10 runs had \d+ operations together, which is fewer than 50 each`, says)
 }
 
 // swarmOf runs a swarm of one run with play. It returns the exit code and the output.
-func swarmOf(t *testing.T, play swarm.Play) (int, string) {
+func swarmOf(t *testing.T, play swarm.Simulate) (int, string) {
 	t.Helper()
 	return swarmWith(t, swarm.Config{Seeds: []uint64{1}, Workers: 1, RepeatEvery: 1}, play)
 }
 
-func swarmWith(t *testing.T, cfg swarm.Config, play swarm.Play) (int, string) {
+func swarmWith(t *testing.T, cfg swarm.Config, play swarm.Simulate) (int, string) {
 	t.Helper()
 	var out bytes.Buffer
 	a := &app{stdout: &out, stderr: &out}
 	cmd := new(cobra.Command)
 	cmd.SetContext(t.Context())
-	err := a.playSwarm(cmd, cfg, a.deps(play, &out), new(render.Table))
+	err := a.runSwarm(cmd, cfg, a.deps(play, &out), new(render.Table))
 	return report(&out, err), out.String()
 }
 
 // machine changes the interface between host and guest.
 type machine func(r *host.Run)
 
-func (m machine) play(t *testing.T) swarm.Play {
+func (m machine) simulate(t *testing.T) swarm.Simulate {
 	t.Helper()
 	h := simtest.Host(t)
-	return func(ctx context.Context, _ plan.Plan, opts checker.Options) (*checker.Judged, error) {
-		return checker.Play(ctx, changed{h, m}, parsed(t, again), opts)
+	return func(ctx context.Context, _ plan.Plan, opts checker.Options) (*checker.Result, error) {
+		return checker.Simulate(ctx, changed{h, m}, parsed(t, again), opts)
 	}
 }
 
@@ -151,7 +151,7 @@ func (c changed) Run(ctx context.Context, r host.Run) (host.Outcome, error) {
 
 func TestRunThatComesOutDifferentlyFails(t *testing.T) {
 	var plays atomic.Uint64
-	code, says := swarmOf(t, machine(func(r *host.Run) { r.Seed += plays.Add(1) }).play(t))
+	code, says := swarmOf(t, machine(func(r *host.Run) { r.Seed += plays.Add(1) }).simulate(t))
 	assert.Equal(t, 13, code, says)
 	assert.Contains(t, says, "two runs of the same plan differ: digest")
 	assert.Contains(t, last(says), "verdict=nondeterminism")
@@ -162,12 +162,12 @@ func TestRunWithoutItsEndIsACrash(t *testing.T) {
 		by   machine
 		says string
 	}{
-		"the guest refuses": {func(r *host.Run) { r.Args = []string{"-mutants=nothing"} }, `no mutant "nothing"`},
+		"the guest rejects": {func(r *host.Run) { r.Args = []string{"-mutants=nothing"} }, `no mutant "nothing"`},
 		"its plan is cut":   {func(r *host.Run) { r.Stdin = strings.NewReader("plan 2\nseed") }, "exit status"},
 		"its result is cut": {func(r *host.Run) { r.Stdout = &cut{to: r.Stdout} }, "the guest ended without a result"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			code, says := swarmOf(t, c.by.play(t))
+			code, says := swarmOf(t, c.by.simulate(t))
 			assert.Equal(t, 12, code, says)
 			assert.Contains(t, says, c.says)
 			assert.Contains(t, last(says), "verdict=crash")

@@ -81,29 +81,29 @@ func (a *app) reportCompiling() (stop func()) {
 }
 
 // withRunner calls do with a function that runs plans: natively with --native, else in the guest.
-func (a *app) withRunner(ctx context.Context, do func(play swarm.Play) error) error {
+func (a *app) withRunner(ctx context.Context, do func(play swarm.Simulate) error) error {
 	if a.workers < 1 {
 		return usage("lockstep-sim: --workers %d: want at least 1", a.workers)
 	}
 	if a.native != "" {
-		return do(playOn(host.Native{Program: a.native}))
+		return do(simulateOn(host.Native{Program: a.native}))
 	}
 	return a.withGuest(ctx, do)
 }
 
 // withGuest calls do with a function that runs plans in the guest, where every run of a plan
 // has the same result.
-func (a *app) withGuest(ctx context.Context, do func(play swarm.Play) error) error {
+func (a *app) withGuest(ctx context.Context, do func(play swarm.Simulate) error) error {
 	h, err := a.host(ctx)
 	if err != nil {
 		return err
 	}
 	defer h.Close()
-	return do(playOn(h))
+	return do(simulateOn(h))
 }
 
-func playOn(m checker.Machine) swarm.Play {
-	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
-		return checker.Play(ctx, m, p, opts)
+func simulateOn(m checker.Machine) swarm.Simulate {
+	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
+		return checker.Simulate(ctx, m, p, opts)
 	}
 }

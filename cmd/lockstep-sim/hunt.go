@@ -61,12 +61,12 @@ If you interrupt the hunt, it prints its summary.`,
 		of = cmp.Or(of, rand.Text())
 		cfg.Seeds = swarm.SeedsOf(of, maxHunted)
 		fmt.Fprintf(a.progress(format), "hunting for %v with seeds derived from %q\n", cfg.TimeLimit, of)
-		return a.withGuest(cmd.Context(), func(exact swarm.Play) error {
+		return a.withGuest(cmd.Context(), func(exact swarm.Simulate) error {
 			deps, err := a.huntingDeps(cmd.Context(), exact, a.progress(format))
 			if err != nil {
 				return err
 			}
-			return a.playSwarm(cmd, cfg, deps, format)
+			return a.runSwarm(cmd, cfg, deps, format)
 		})
 	}
 	return cmd

@@ -52,7 +52,7 @@ It needs a simulator build that contains the mutants, so run it through "make mu
 		}
 		cfg.Seeds, cfg.Workers = swarm.SeedsOf(*seedsOf, *seeds), a.workers
 		a.needsMutants = true
-		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
+		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
 			r, err := mutants.Hunt(cmd.Context(), cfg, play, func(r mutants.Result) { fmt.Fprintln(a.progress(format), r) })
 			return cmp.Or(a.show(format, r, r.WriteSummary), err, verdictOf(r))
 		})

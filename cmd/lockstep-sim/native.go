@@ -29,19 +29,19 @@ const (
 // huntingDeps returns the dependencies of a hunt. The hunt plays natively, and with exact what it
 // finds. If the native program cannot be used, huntingDeps says so, and the hunt plays everything
 // with exact. It fails only if ctx ends.
-func (a *app) huntingDeps(ctx context.Context, exact swarm.Play, out io.Writer) (swarm.Deps, error) {
+func (a *app) huntingDeps(ctx context.Context, exact swarm.Simulate, out io.Writer) (swarm.Deps, error) {
 	deps := a.deps(exact, out)
-	if fast, err := a.fastPlay(ctx); err == nil {
-		deps.Play, deps.Exact = fast, exact
+	if fast, err := a.fastRun(ctx); err == nil {
+		deps.Simulate, deps.Exact = fast, exact
 	} else if ctx.Err() == nil {
 		fmt.Fprintf(out, "running in the guest: %v; `make native` builds a program that is several times as fast\n", err)
 	}
 	return deps, ctx.Err()
 }
 
-// fastPlay returns a function that runs plans natively. An error says why the native program cannot
+// fastRun returns a function that runs plans natively. An error says why the native program cannot
 // be used.
-func (a *app) fastPlay(ctx context.Context) (swarm.Play, error) {
+func (a *app) fastRun(ctx context.Context) (swarm.Simulate, error) {
 	program, err := a.findProgram(a.native, nativeFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.New("there is no native program")
@@ -53,7 +53,7 @@ func (a *app) fastPlay(ctx context.Context) (swarm.Play, error) {
 	if info.GoVersion != runtime.Version() {
 		return nil, fmt.Errorf("%s was built by %s, and this program by %s", program, info.GoVersion, runtime.Version())
 	}
-	play := playOn(host.Native{Program: program})
+	play := simulateOn(host.Native{Program: program})
 	idle := plan.Plan{Seed: 1, Settings: plan.DefaultSettings()} // a cluster without clients
 	idle.Settings.Duration = trialTime
 	j, err := play(ctx, idle, checker.Options{Timeout: trialTimeout})

@@ -56,7 +56,7 @@ func TestHuntPlaysInTheGuestWithoutNativeProgram(t *testing.T) {
 			t.Setenv(fakeVariable, c.works)
 			var out bytes.Buffer
 			a := &app{native: c.program}
-			deps, err := a.huntingDeps(t.Context(), simtest.Play(t), &out)
+			deps, err := a.huntingDeps(t.Context(), simtest.Simulate(t), &out)
 			require.NoError(t, err)
 			if c.works != "" {
 				assert.NotNil(t, deps.Exact)
@@ -66,7 +66,7 @@ func TestHuntPlaysInTheGuestWithoutNativeProgram(t *testing.T) {
 			assert.Nil(t, deps.Exact)
 			assert.Contains(t, out.String(), "running in the guest: ")
 			assert.Contains(t, out.String(), c.says)
-			j, err := deps.Play(t.Context(), parsed(t, once), checker.Options{AllowSmall: true})
+			j, err := deps.Simulate(t.Context(), parsed(t, once), checker.Options{AllowSmall: true})
 			require.NoError(t, err)
 			assert.Equal(t, checker.OK, j.Verdict, "%v", j.Findings)
 			assert.NotZero(t, j.Digest, "only runs in the guest have a digest")

@@ -58,7 +58,7 @@ once. Check a new plan with --admit, so that unrelated changes will not break it
 		if len(plans) == 0 {
 			return usage("%s: none of the plans names a coverage mark", cmd.CommandPath())
 		}
-		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
+		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
 			return a.checkPlans(cmd.Context(), plans, func(ctx context.Context, p regression.Plan) (regression.Result, error) {
 				switch {
 				case claims:

@@ -33,12 +33,12 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	flags.IntVar(&limits.MaxClients, "clients", 0, "maximum number of client processes (default: set by the scene)")
 	flags.IntVar(&limits.MaxRate, "rate", 0, "maximum planned operations per second (default: set by the scene)")
 	flags.StringSliceVar(&r.given.Mutants, "with-mutant", nil, "switch on these mutants; lockstep-sim mutants list shows them")
-	flags.StringSliceVar(&r.given.Silent, "silent", nil, "disable these oracles")
+	flags.StringSliceVar(&r.given.Disabled, "disable-oracles", nil, "disable these oracles")
 	flags.IntVar(&r.given.Steps, "steps", 0,
 		"maximum steps of the search for a linearization of one lock's operations (default: as lockstep-sim check)")
 	for flag, words := range map[string][]string{
 		"scene": scenes(), "transport": plan.Transports(),
-		"kinds": kindNames(), "with-mutant": mutantNames(), "silent": history.Oracles(),
+		"kinds": kindNames(), "with-mutant": mutantNames(), "disable-oracles": history.Oracles(),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 	}
@@ -50,7 +50,7 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 	recipe := r.given
 	l := &recipe.Limits
 	for flag, c := range map[string]struct{ words, of []string }{
-		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "silent": {recipe.Silent, history.Oracles()},
+		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.Disabled, history.Oracles()},
 	} {
 		if err := checkNames(cmd, flag, c.words, c.of); err != nil {
 			return swarm.Recipe{}, err

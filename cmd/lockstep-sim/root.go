@@ -79,7 +79,7 @@ interrupted before a problem was found; 1 any other error.`,
 		"run this native program instead of the guest: much faster, but not repeatable (make native builds it)")
 	flags.IntVar(&a.workers, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
 	root.AddCommand(a.swarmCommand(), a.huntCommand(), a.runCommand(),
-		a.drawCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
+		a.generateCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
 		a.mutantsCommand(), a.mutationCommand(), a.benchCommand(), a.kindsCommand(), a.marksCommand())
 	root.AddCommand(a.chaosCommands()...)
 	version.AddTo(root, "Prints the version of this program and of the Go release that compiled it.", noArguments)

@@ -62,7 +62,7 @@ func (s *source) resolve() (selection, error) {
 	if s.plan == "" {
 		return selection{
 			Recipe: recipe, seed: s.seed, name: fmt.Sprintf("seed-%d", s.seed),
-			plan: recipe.Draw(s.seed), replay: recipe.Command(s.seed),
+			plan: recipe.Generate(s.seed), replay: recipe.Command(s.seed),
 		}, nil
 	}
 	p, err := readPlan(s.plan)
@@ -136,14 +136,14 @@ logs of nodes and clients.`,
 		if o.fromFile && !flags.Changed("shrink-runs") {
 			cfg.ShrinkRuns = 0
 		}
-		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
-			opts := checker.Options{Mutants: o.Mutants, Silent: o.Silent, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: o.fromFile}
+		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
+			opts := checker.Options{Mutants: o.Mutants, Disabled: o.Disabled, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: o.fromFile}
 			if log {
 				opts.Log = a.stderr
 			}
 			var kept bytes.Buffer
 			opts.History = &kept
-			j, run, err := swarm.PlayOne(cmd.Context(), play, o.seed, o.plan, opts, !once)
+			j, run, err := swarm.RunOne(cmd.Context(), play, o.seed, o.plan, opts, !once)
 			if err == nil && history != "" {
 				err = os.WriteFile(history, kept.Bytes(), 0o644)
 			}
@@ -175,7 +175,7 @@ type runOutput struct {
 	Checks  map[string]uint64 `json:"checks,omitempty"`
 }
 
-func (a *app) writeRun(format *render.Format, run swarm.Run, j *checker.Judged, failure *swarm.Failure) error {
+func (a *app) writeRun(format *render.Format, run swarm.Run, j *checker.Result, failure *swarm.Failure) error {
 	r := runOutput{Run: run, Failure: failure, Faults: j.Result.World.Faults, Checks: map[string]uint64{}, Marks: map[string]uint64{}}
 	for name, o := range j.Oracles {
 		r.Checks[name] = o.Checks

@@ -103,9 +103,9 @@ The command also fails if the runs exercised too little for their number, unless
 			cfg.ShrinkRuns = 0
 		}
 		cfg.Workers = a.workers
-		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
+		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
 			fmt.Fprintln(a.progress(format), "Simulating clusters under faults. Each seed is one run, with its own workload and faults.")
-			return a.playSwarm(cmd, cfg, a.deps(play, a.progress(format)), format)
+			return a.runSwarm(cmd, cfg, a.deps(play, a.progress(format)), format)
 		})
 	}
 	return cmd
@@ -129,8 +129,8 @@ func failureFlags(cmd *cobra.Command, cfg *swarm.Config) {
 	flags.DurationVar(&cfg.ShrinkFor, "shrink-for", cfg.ShrinkFor, "maximum real time to shrink a failure")
 }
 
-func (a *app) playSwarm(cmd *cobra.Command, cfg swarm.Config, deps swarm.Deps, format *render.Format) error {
-	r, err := swarm.PlayAll(cmd.Context(), cfg, deps)
+func (a *app) runSwarm(cmd *cobra.Command, cfg swarm.Config, deps swarm.Deps, format *render.Format) error {
+	r, err := swarm.RunAll(cmd.Context(), cfg, deps)
 	if err != nil {
 		return err
 	}
@@ -162,6 +162,6 @@ func verdictOfSwarm(ctx context.Context, r *swarm.Report, out io.Writer) error {
 }
 
 // deps returns the dependencies of a swarm.
-func (a *app) deps(play swarm.Play, out io.Writer) swarm.Deps {
-	return swarm.Deps{Play: play, Now: time.Now, Out: out, Page: timeline.Page, Summary: timeline.Summary}
+func (a *app) deps(play swarm.Simulate, out io.Writer) swarm.Deps {
+	return swarm.Deps{Simulate: play, Now: time.Now, Out: out, Page: timeline.Page, Summary: timeline.Summary}
 }

@@ -64,7 +64,7 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 		{"permits and a mode", "lock /x --permits 1/5 --shared -- ls", "a counting lock has no modes"},
 		{"a priority too high", "lock /x --priority 1001 -- ls", "want 0 to 1000"},
 		{"no such policy", "policy /x --queue lifo", `unknown policy "lifo"`},
-		{"no such right", "acl allow ann /x fly", `lockstep acl allow: unknown right "fly"`},
+		{"no such permission", "acl allow ann /x fly", `lockstep acl allow: unknown permission "fly"`},
 		{"password for nobody", "passwords issue", "PRINCIPAL is missing"},
 		{"password that has expired", "passwords issue ci --expires 2001-01-01", "want a time in the future"},
 		{"empty expiry", "passwords issue ci --expires=", "want a time in the future"},
@@ -105,7 +105,7 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 		{"slot too high", "routes move /x --to b --slots 256", "from 0 to 255"},
 		{"no pause", "routes balance --pause 0s", "--pause 0s is not positive"},
 		{"slots of everything", "routes spread /", "has no slots"},
-		{"name that the option would refuse", "routes init Shop", "is not a federation name"},
+		{"name that the option would reject", "routes init Shop", "is not a federation name"},
 		{"name for an address", "routes add b", "use host:port"},
 		{"argument too many", "status now", `unexpected argument "now"`},
 		{"no time at all", "locks --timeout 0s", "--timeout 0s is not positive"},
@@ -126,7 +126,7 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 }
 
 // No cluster is known here: whoever asked one first would report that.
-func TestWrongPathsAreRefusedAtOnce(t *testing.T) {
+func TestWrongPathsAreRejectedAtOnce(t *testing.T) {
 	for _, path := range []string{
 		"/x/", "//x", "/x//y", "/x/../y", "x", "", "/caf\xe9", "/a\nb", "/\x1b[31mred", "/" + strings.Repeat("x", 10_000),
 	} {

@@ -24,7 +24,8 @@ import (
 // valid for the given time. No variable names a cluster.
 func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 	t.Helper()
-	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey, clientconfig.EnvData, clientconfig.EnvCluster} {
+	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
+		clientconfig.EnvData, clientconfig.EnvCluster} {
 		t.Setenv(name, "")
 	}
 	home := t.TempDir()
@@ -32,10 +33,10 @@ func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 	t.Setenv(clientconfig.EnvConfig, filepath.Join(home, "client.yaml"))
 	t.Chdir(home)
 	require.NoError(t, pki.Init("pki", "orders", certs.Validity{Now: time.Now(), For: time.Hour}))
-	authority, err := pki.Authority("pki")
+	ca, err := pki.CA("pki")
 	require.NoError(t, err)
 	require.NoError(t,
-		pki.IssueClient(authority, "certs", "backup", certs.Validity{Now: time.Now().Add(-time.Minute), For: time.Minute + valid}))
+		pki.IssueClient(ca, "certs", "backup", certs.Validity{Now: time.Now().Add(-time.Minute), For: time.Minute + valid}))
 	return " --ca certs/ca.pem --cert certs/client.pem --key certs/client-key.pem"
 }
 
@@ -99,7 +100,7 @@ func TestConfigThatCannotBeUsed(t *testing.T) {
 		{"typo", "clusters:\n  a:\n    endpoint: [b:1]\n", time.Hour, cli.ExitUsage, `did you mean "endpoints"?`},
 		{
 			"missing certificates", "clusters:\n  a: {endpoints: ['b:1'], ca: x, cert: x, key: x}\n",
-			time.Hour, cli.ExitUsage, "cannot read the authority (from ",
+			time.Hour, cli.ExitUsage, "cannot read the CA (from ",
 		},
 		{
 			"expired", "clusters:\n  a: {endpoints: ['b:1'], ca: certs/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n",
@@ -110,7 +111,7 @@ func TestConfigThatCannotBeUsed(t *testing.T) {
 			time.Hour, cli.ExitUsage, "certs/client.pem",
 		},
 		{
-			"another authority", "clusters:\n  a: {endpoints: ['b:1'], ca: other/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n",
+			"another CA", "clusters:\n  a: {endpoints: ['b:1'], ca: other/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n",
 			time.Hour, cli.ExitNotPermitted, "unknown certificate authority",
 		},
 	} {

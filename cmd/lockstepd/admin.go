@@ -22,8 +22,10 @@ import (
 const maxProfile = 60
 
 // adminConfig converts the settings to the configuration of the admin HTTP server, after reading its files. A node whose
-// monitoring cannot log in is better than none: without a usable token, the server refuses those who need one.
-func adminConfig(s *nodeconfig.Settings, identity *certreload.Reloader, logger *slog.Logger) (adminserver.Config, *adminserver.Pair, error) {
+// monitoring cannot log in is better than none: without a usable token, the server rejects those who need one.
+func adminConfig(
+	s *nodeconfig.Settings, identity *certreload.Reloader, logger *slog.Logger,
+) (adminserver.Config, *adminserver.Pair, error) {
 	cfg := adminserver.Config{
 		Open:   []string{"/healthz", "/readyz", "/may-stop"},
 		Access: adminserver.Access{Token: s.Admin.Token, Principals: s.Admin.Principals, Hosts: s.Admin.Hosts},
@@ -36,13 +38,13 @@ func adminConfig(s *nodeconfig.Settings, identity *certreload.Reloader, logger *
 		return cfg, nil, err
 	}
 	if err := checkToken(s); err != nil {
-		logger.Error("admin.token is unusable; requests with a token are refused until its file is fixed", "reason", err)
+		logger.Error("admin.token is unusable; requests with a token are rejected until its file is fixed", "reason", err)
 	}
 	if s.Admin.TLS() {
 		cfg.TLS = adminserver.TLS(identity.Current, own)
 		cfg.Access.Identify = identity.Current().Identify // a renewal does not change the naming
 	} else {
-		cfg.Access.Everybody = s.Admin.Token == ""
+		cfg.Access.Public = s.Admin.Token == ""
 	}
 	return cfg, own, nil
 }
@@ -118,8 +120,8 @@ func oneAtATime(one chan struct{}, next http.HandlerFunc) http.Handler {
 func (d adminDeps) certificates() []metrics.Certificate {
 	now := d.identity.Current()
 	all := []metrics.Certificate{{Name: "node", NotAfter: now.NotAfter}}
-	for _, a := range now.Authorities() {
-		all = append(all, metrics.Certificate{Name: "authority " + a.ID, NotAfter: a.NotAfter})
+	for _, a := range now.CAs() {
+		all = append(all, metrics.Certificate{Name: "CA " + a.ID, NotAfter: a.NotAfter})
 	}
 	if d.own != nil {
 		all = append(all, metrics.Certificate{Name: "admin", NotAfter: d.own.Current().Leaf.NotAfter})

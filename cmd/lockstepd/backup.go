@@ -122,7 +122,7 @@ func backupInspectCommand(stdout io.Writer) *cobra.Command {
 and rules. It needs no running cluster. In a DIRECTORY, it reads the newest backup. "-" reads from
 standard input.
 
-With -o json, "acl" has all rights, quotas and revocations, as "lockstep acl load" reads them.`,
+With -o json, "acl" has all permissions, quotas and revocations, as "lockstep acl load" reads them.`,
 		Example: `  lockstepd backup inspect orders.backup
   lockstepd backup inspect orders.backup -o json | jq -r '.locks[].path'
   lockstepd backup inspect orders.backup -o json | jq .acl | lockstep acl load - --dry-run`,

@@ -106,7 +106,7 @@ backup is lost, except that fencing tokens continue above all that were ever iss
 backup stay locked for as long as their holders may have been promised, counted from the start: for
 a session, its TTL; for a lease, the longest TTL that it has had, and at
 least --keep-leases. A lease can be released, but not extended. Persistent locks, values, policies
-and rights stay.
+and permissions stay.
 
 The new tokens depend on the clock of this machine. They can be too low only if this backup was
 restored before, on a machine whose clock was ahead, and the audit log of that time is not in the

@@ -30,16 +30,16 @@ func certsCommand(stdout io.Writer) *cobra.Command {
 Nodes and clients authenticate each other: nobody can connect without a certificate. Do not
 store ca-key.pem on the nodes: anyone who has it can act as any node or client.
 
-Clusters that divide their paths (docs/scaling.md) share one authority. Do not run "certs init" for
+Clusters that divide their paths (docs/scaling.md) share one CA. Do not run "certs init" for
 a further one: issue its certificates from the first one's directory, with node IDs of their own.`,
 		Example: `  lockstepd certs init --dir pki --cluster orders
-  lockstepd certs node n1 --authority pki --dir n1 --host 10.0.0.1
-  lockstepd certs client operator --authority pki --dir operator
-  lockstepd certs renew n1 operator --authority pki`,
+  lockstepd certs node n1 --ca-dir pki --dir n1 --host 10.0.0.1
+  lockstepd certs client operator --ca-dir pki --dir operator
+  lockstepd certs renew n1 operator --ca-dir pki`,
 		Args: cmdline.NoSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(certsInit(stdout), certsNode(stdout), certsClient(stdout), certsRenew(stdout), certsAuthority(stdout))
+	cmd.AddCommand(certsInit(stdout), certsNode(stdout), certsClient(stdout), certsRenew(stdout), certsCA(stdout))
 	return cmd
 }
 
@@ -64,18 +64,18 @@ func certsInit(stdout io.Writer) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&dir, "dir", "pki", "output directory")
 	cmd.Flags().StringVar(&cluster, "cluster", "lockstep", "name of the cluster")
-	cmd.Flags().DurationVar(&valid, "valid", pki.AuthorityValidity, "validity of the authority")
+	cmd.Flags().DurationVar(&valid, "valid", pki.CAValidity, "validity of the CA")
 	return cmd
 }
 
 func certsNode(stdout io.Writer) *cobra.Command {
-	var authority, dir string
+	var ca, dir string
 	var hosts []string
 	var valid time.Duration
 	cmd := &cobra.Command{
 		Use:     "node ID",
 		Short:   "Issue the certificate of a node",
-		Example: "  lockstepd certs node n1 --authority pki --dir n1 --host 10.0.0.1",
+		Example: "  lockstepd certs node n1 --ca-dir pki --dir n1 --host 10.0.0.1",
 		Args:    rangeArgs(1, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := validate.NodeID(args[0]); err != nil {
@@ -84,7 +84,7 @@ func certsNode(stdout io.Writer) *cobra.Command {
 			if err := checkHosts(hosts); err != nil {
 				return usagef("certs node: %w", err)
 			}
-			a, err := pki.Authority(authority)
+			a, err := pki.CA(ca)
 			if err != nil {
 				return certError(err)
 			}
@@ -95,7 +95,7 @@ func certsNode(stdout io.Writer) *cobra.Command {
 			return err
 		},
 	}
-	leafFlags(cmd, &authority, &dir, &valid)
+	leafFlags(cmd, &ca, &dir, &valid)
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "comma-separated host names and addresses of the node")
 	return cmd
 }
@@ -111,7 +111,7 @@ func checkHosts(hosts []string) error {
 }
 
 func certsClient(stdout io.Writer) *cobra.Command {
-	var authority, dir, named string
+	var ca, dir, named string
 	var endpoints []string
 	var valid time.Duration
 	cmd := &cobra.Command{
@@ -120,7 +120,7 @@ func certsClient(stdout io.Writer) *cobra.Command {
 		Long: `Issues the certificate of a client. With --endpoints, it also writes the configuration file
 client.yaml. Then the output directory has everything that a client's machine needs: copy it to
 /etc/lockstep there.`,
-		Example: "  lockstepd certs client operator --authority pki --dir operator --endpoints 10.0.0.1:7411,10.0.0.2:7411",
+		Example: "  lockstepd certs client operator --ca-dir pki --dir operator --endpoints 10.0.0.1:7411,10.0.0.2:7411",
 		Args:    rangeArgs(1, 1, "PRINCIPAL"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			for _, address := range endpoints {
@@ -128,7 +128,7 @@ client.yaml. Then the output directory has everything that a client's machine ne
 					return usagef("certs client: --endpoints: %w", err)
 				}
 			}
-			a, err := pki.Authority(authority)
+			a, err := pki.CA(ca)
 			if err != nil {
 				return certError(err)
 			}
@@ -156,9 +156,9 @@ client.yaml. Then the output directory has everything that a client's machine ne
 			return err
 		},
 	}
-	leafFlags(cmd, &authority, &dir, &valid)
+	leafFlags(cmd, &ca, &dir, &valid)
 	cmd.Flags().StringSliceVar(&endpoints, "endpoints", nil, "comma-separated addresses of nodes, for client.yaml")
-	cmd.Flags().StringVar(&named, "cluster", "", "name of the cluster at these endpoints (default: that of the authority)")
+	cmd.Flags().StringVar(&named, "cluster", "", "name of the cluster at these endpoints (default: that of the CA)")
 	return cmd
 }
 
@@ -178,8 +178,8 @@ func clientConfig(dir, cluster string, endpoints []string) error {
 	return edit.Save()
 }
 
-func leafFlags(cmd *cobra.Command, authority, dir *string, valid *time.Duration) {
-	cmd.Flags().StringVar(authority, "authority", "pki", "directory of the certificate authority")
+func leafFlags(cmd *cobra.Command, ca, dir *string, valid *time.Duration) {
+	cmd.Flags().StringVar(ca, "ca-dir", "pki", "directory of the certificate authority")
 	cmd.Flags().StringVar(dir, "dir", ".", "output directory")
 	cmd.Flags().DurationVar(valid, "valid", pki.LeafValidity, "validity of the certificate")
 }

@@ -45,7 +45,7 @@ func check(stdout io.Writer, loaded *nodeconfig.Loaded) error {
 	_, err = fmt.Fprintf(stdout, "%s\nThe configuration is valid for the user %s. The certificate of %s is valid until %s.\n",
 		loaded.Explain(), userName(os.Geteuid()), credentials.Principal, credentials.NotAfter.UTC().Format("2006-01-02 15:04 MST"))
 	if len(loaded.Operators) == 0 {
-		fmt.Fprintln(stdout, "Note: the option operators is empty. Unless the cluster has rights, nobody can set them or change members.")
+		fmt.Fprintln(stdout, "Note: the option operators is empty. Unless the cluster has permissions, nobody can set them or change members.")
 	}
 	for _, warning := range warnings(&loaded.Settings, credentials) {
 		fmt.Fprintf(stdout, "Warning: %s.\n", warning)
@@ -83,7 +83,7 @@ func checkAccess(s *nodeconfig.Settings) error {
 	if s.Admin.Listen != "" {
 		_, err := adminPair(s)
 		problems = append(problems, err)
-		if err := checkToken(s); err != nil { // the node would start nevertheless, and refuse the token
+		if err := checkToken(s); err != nil { // the node would start nevertheless, and reject the token
 			problems = append(problems, coded(exitcode.Config, "admin.token: %w", err))
 		}
 	}

@@ -23,7 +23,7 @@ import (
 // bounds that follow from it.
 const certificateInterval = 5 * time.Second
 
-// credentials reads the node's certificate, its key, and the certificates of the authorities, and checks
+// credentials reads the node's certificate, its key, and the certificates of the CAs, and checks
 // them as loadCredentials does.
 func credentials(s *nodeconfig.Settings) (*certs.Credentials, error) {
 	files, err := readCredentials(s)
@@ -41,7 +41,7 @@ func readCredentials(s *nodeconfig.Settings) (files certreload.Files, err error)
 	return files, nil
 }
 
-// loadCredentials refuses a certificate of another node, one that peers would refuse now, and a key that others
+// loadCredentials rejects a certificate of another node, one that peers would reject now, and a key that others
 // can read.
 func loadCredentials(s *nodeconfig.Settings, files certreload.Files) (*certs.Credentials, error) {
 	c, err := s.TLS.Load(files, s.Node)
@@ -49,13 +49,13 @@ func loadCredentials(s *nodeconfig.Settings, files certreload.Files) (*certs.Cre
 		err = c.Check()
 	}
 	switch {
-	case errors.Is(err, certs.ErrUnknownAuthority):
-		return nil, coded(exitcode.Config, "certificates: %w; if the authority is being replaced, tls.ca needs the new ca.pem first", err)
+	case errors.Is(err, certs.ErrUnknownCA):
+		return nil, coded(exitcode.Config, "certificates: %w; if the CA is being replaced, tls.ca needs the new ca.pem first", err)
 	case errors.Is(err, certs.ErrKind):
 		return nil, coded(exitcode.Config,
 			"tls.certificate: %w; check the option node, issue one with `lockstepd certs node %s`, or see docs/certificates.md", err, s.Node)
 	case errors.Is(err, certs.ErrExpired):
-		return nil, coded(exitcode.Config, "tls.certificate: %w; to renew it: `lockstepd certs renew`, or ask the authority that issued it", err)
+		return nil, coded(exitcode.Config, "tls.certificate: %w; to renew it: `lockstepd certs renew`, or ask the CA that issued it", err)
 	case err != nil:
 		return nil, coded(exitcode.Config, "certificates: %w", err)
 	}
@@ -106,9 +106,9 @@ func newIdentity(s *nodeconfig.Settings, logger *slog.Logger) (*certreload.Reloa
 func certificateReport(own *certs.Credentials, gate *authn.Authenticator) *lockstepv1.Certificates {
 	clients := gate.Clients()
 	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.Issued.Unix(), NotAfterS: own.NotAfter.Unix(), Issuer: own.Issuer}
-	for _, a := range own.Authorities() {
-		report.Authorities = append(report.Authorities,
-			&lockstepv1.Authority{Id: a.ID, Name: a.Name, NotAfterS: a.NotAfter.Unix(), Clients: uint64(clients[a.ID])})
+	for _, a := range own.CAs() {
+		report.Cas = append(report.Cas,
+			&lockstepv1.CA{Id: a.ID, Name: a.Name, NotAfterS: a.NotAfter.Unix(), Clients: uint64(clients[a.ID])})
 	}
 	return report
 }

@@ -23,7 +23,7 @@ func spareDescriptors(most int, withRedis bool, logger *slog.Logger) (spare int,
 		most /= 2
 	}
 	return most, sync.OnceFunc(func() {
-		logger.Warn("refusing TCP connections to keep file descriptors for the log: raise the limit of open files (LimitNOFILE of systemd), "+
+		logger.Warn("rejecting TCP connections to keep file descriptors for the log: raise the limit of open files (LimitNOFILE of systemd), "+
 			"or look for a host that opens many", "limit", limit.Cur, "connections", most, "from_one_host", most/2)
 	})
 }

@@ -97,10 +97,10 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 	asker := healthChecker{steer: cfg.Redis.IsValid()}
 	defer asker.close()
 	return dev.Run(ctx, hurry, cfg, dev.Deps{
-		Program: program,
-		Ask:     asker.ask,
-		Out:     stdout,
-		Serve:   []string{"--log-level", level},
+		Binary: program,
+		Ask:    asker.ask,
+		Out:    stdout,
+		Serve:  []string{"--log-level", level},
 	})
 }
 
@@ -133,7 +133,7 @@ func (a *healthChecker) ask(ctx context.Context, l localcluster.Layout, p *local
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
-				h.Answering++
+				h.Responding++
 				if s.Serving && s.Quorum {
 					h.Leader = m.Node
 				}
@@ -141,10 +141,10 @@ func (a *healthChecker) ask(ctx context.Context, l localcluster.Layout, p *local
 		})
 	}
 	wg.Wait()
-	if first := p.Members[0].Node; a.steer && h.Leader != "" && h.Leader != first && h.Answering == len(p.Members) {
+	if first := p.Members[0].Node; a.steer && h.Leader != "" && h.Leader != first && h.Responding == len(p.Members) {
 		a.steer = false
 		_, _ = admin.New(a.client).TransferLeadership(ctx, first) // any leader will do
-		return dev.Health{Answering: h.Answering}
+		return dev.Health{Responding: h.Responding}
 	}
 	if h.Leader != "" {
 		a.closeLocked() // this is usually the last check, and an open client would keep waking the nodes

@@ -22,7 +22,7 @@ import (
 	"lockstep/nodes"
 )
 
-// maxHealth bounds how much of the node's answer is read: one line.
+// maxHealth bounds how much of the node's response is read: one line.
 const maxHealth = 4 << 10
 
 // healthCommand returns `lockstepd health`. It reads the file standard if that exists and no flag replaces it.
@@ -107,7 +107,7 @@ func awaitAdmin(ctx context.Context, admin nodeconfig.Admin, path string, timeou
 	}
 }
 
-// askAdmin returns the answer of the node's admin HTTP server, or an error if the answer is not 200.
+// askAdmin returns the response of the node's admin HTTP server, or an error if the response is not 200.
 func askAdmin(ctx context.Context, admin nodeconfig.Admin, path string) (string, error) {
 	listen := admin.Listen
 	if listen == "" {
@@ -124,7 +124,7 @@ func askAdmin(ctx context.Context, admin nodeconfig.Admin, path string) (string,
 	// No proxy: http_proxy in the environment is not meant for this machine.
 	response, err := (&http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
-		// The request and the answer hold no secret, and the address is one of this machine.
+		// The request and the response hold no secret, and the address is one of this machine.
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 	}}).Do(request)
 	switch {
@@ -141,7 +141,7 @@ func askAdmin(ctx context.Context, admin nodeconfig.Admin, path string) (string,
 		return "", coded(exitcode.Failure, "health: %w", err)
 	}
 	text := strings.TrimPrefix(strings.TrimSpace(string(body)), "nodes: ")
-	if response.StatusCode == http.StatusBadRequest && !admin.TLS() { // no node refuses the request itself
+	if response.StatusCode == http.StatusBadRequest && !admin.TLS() { // no node rejects the request itself
 		return "", coded(exitcode.Failure, "health: the node's admin server requires HTTPS: pass the node's configuration with --config")
 	}
 	if response.StatusCode == http.StatusConflict {

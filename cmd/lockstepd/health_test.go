@@ -20,7 +20,7 @@ import (
 )
 
 func TestHealth(t *testing.T) {
-	answers := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	responses := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/readyz" {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			_, _ = io.WriteString(w, "no leader is known\n")
@@ -28,7 +28,7 @@ func TestHealth(t *testing.T) {
 		}
 		_, _ = io.WriteString(w, "ok\n")
 	})
-	served, encrypted := httptest.NewServer(answers), httptest.NewTLSServer(answers)
+	served, encrypted := httptest.NewServer(responses), httptest.NewTLSServer(responses)
 	defer served.Close()
 	defer encrypted.Close()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
@@ -90,7 +90,8 @@ func TestHealthReadsTheStandardFile(t *testing.T) {
 		{"no flags", exists, "", nil},
 		{"a flag names another file", exists, "admin.listen is empty", []string{"--config", disabled}},
 		{"a flag has the address", disabled, "", []string{"--admin-listen", address}},
-		{"the standard file is missing", missing, "--timeout 0s is not positive", []string{"--timeout", "0s"}}, // refused after the file was read
+		// rejected after the file was read
+		{"the standard file is missing", missing, "--timeout 0s is not positive", []string{"--timeout", "0s"}},
 		{"the standard file is wrong", write("wrong.yaml", "admin: 7\n"), "write options as", nil},
 		{"a flag names a missing file", exists, "cannot read the configuration file", []string{"--config", missing}},
 	} {

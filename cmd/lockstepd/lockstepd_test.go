@@ -47,9 +47,9 @@ func TestWrongUsage(t *testing.T) {
 		{"bad name of a cluster", "certs init --cluster ../x", `"../x" is not a cluster name`, exitcode.Usage},
 		{"endpoint without a port", "certs client x --endpoints 10.0.0.1", "use host:port", exitcode.Usage},
 		{"nothing to renew", "certs renew", "DIR is missing", exitcode.Usage},
-		{"two authorities to use", "certs authority use a b", `unexpected argument "b"`, exitcode.Usage},
-		{"no authority to replace", "certs authority add --dir /no/such", "to create one: `lockstepd certs init`", exitcode.Config},
-		{"no authority", "certs client x --authority /no/such", "to create one: `lockstepd certs init`", exitcode.Config},
+		{"two CAs to use", "certs ca use a b", `unexpected argument "b"`, exitcode.Usage},
+		{"no CA to replace", "certs ca add --dir /no/such", "to create one: `lockstepd certs init`", exitcode.Config},
+		{"no CA", "certs client x --ca-dir /no/such", "to create one: `lockstepd certs init`", exitcode.Config},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer
@@ -91,8 +91,8 @@ func TestPrivateKeyIsPrivate(t *testing.T) {
 	}
 }
 
-// The commands say what to do next until the authority has been replaced.
-func TestReplacingTheAuthoritySaysWhatIsNext(t *testing.T) {
+// The commands say what to do next until the CA has been replaced.
+func TestReplacingTheCASaysWhatIsNext(t *testing.T) {
 	t.Chdir(t.TempDir())
 	says := func(args string) string {
 		var out, errs bytes.Buffer
@@ -102,14 +102,14 @@ func TestReplacingTheAuthoritySaysWhatIsNext(t *testing.T) {
 	says("certs init --cluster orders")
 	says("certs node n1 --dir n1")
 	says("certs client backup --dir client")
-	assert.NotContains(t, says("certs authority"), "Next:")
-	assert.Contains(t, says("certs authority add"), `run "lockstepd certs authority use"`)
-	assert.Contains(t, says("certs authority add"), "nothing has changed")
-	assert.Contains(t, says("certs authority use"), `run "lockstepd certs authority drop"`)
+	assert.NotContains(t, says("certs ca"), "Next:")
+	assert.Contains(t, says("certs ca add"), `run "lockstepd certs ca use"`)
+	assert.Contains(t, says("certs ca add"), "nothing has changed")
+	assert.Contains(t, says("certs ca use"), `run "lockstepd certs ca drop"`)
 	renewed := says("certs renew n1 client")
 	assert.Contains(t, renewed, "n1: renewed the certificate of node/n1.")
 	assert.Contains(t, renewed, "client: renewed the certificate of backup.")
-	assert.NotContains(t, says("certs authority drop"), "Next:")
+	assert.NotContains(t, says("certs ca drop"), "Next:")
 
 	var out, errs bytes.Buffer
 	assert.Equal(t, exitcode.Config, run([]string{"certs", "renew", "elsewhere", "n1"}, &out, &errs))

@@ -18,6 +18,6 @@ func TestLimitsFollowTheMemory(t *testing.T) {
 	}
 	assert.EqualValues(t, 2048, nodeConfig(new(nodeconfig.Settings)).Shares[fairshare.Connections])
 	assert.Equal(t, fairshare.DefaultLimits(), sharesFor(math.MaxInt64))
-	assert.EqualValues(t, 8<<20, sharesFor(1)[fairshare.Answers])
+	assert.EqualValues(t, 8<<20, sharesFor(1)[fairshare.Responses])
 	assert.EqualValues(t, 1, sharesFor(1)[fairshare.Searches])
 }

@@ -16,7 +16,7 @@ func monitor(s *nodeconfig.Loaded, d adminDeps, log *report.Log) *report.Reporte
 	d.measured.Attach(metrics.Deps{
 		Node: s.Node, Cluster: s.Cluster, Version: version.String(),
 		Stats: d.node.Stats, Ready: d.node.Ready, Lag: d.node.Lag, Blocked: d.node.Blocked,
-		DiskFree: d.directory.Free, Certificates: d.certificates, RefusedCertificates: d.gate.RefusedCertificates,
+		DiskFree: d.directory.Free, Certificates: d.certificates, RejectedCertificates: d.gate.RejectedCertificates,
 	})
 	return report.New(report.Deps{
 		Node: d.node, Samples: d.measured.Samples, Log: log,

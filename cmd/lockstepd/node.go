@@ -75,15 +75,15 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		return err
 	}
 	var records audit.Log
-	var refused func(remote string, why error)
+	var rejected func(remote string, why error)
 	if files != nil {
 		defer files.Close() // the service has stopped by then, and what is missing is replayed
-		records, refused = files, func(remote string, why error) {
-			files.Note(audit.Record{Action: audit.ConnectionRefused, Host: remote, Address: remote, Reason: why.Error()})
+		records, rejected = files, func(remote string, why error) {
+			files.Note(audit.Record{Action: audit.ConnectionRejected, Host: remote, Address: remote, Reason: why.Error()})
 		}
 	}
 	clocks := system.Clocks()
-	gate := authn.New(authn.Deps{Credentials: identity.Current, Logger: logger, Refused: refused})
+	gate := authn.New(authn.Deps{Credentials: identity.Current, Logger: logger, Rejected: rejected})
 	transports, with := quictcp.DefaultConfig(s.Transport), quictcp.Deps{Auth: gate, UDP: ports.sockets, TCP: ports}
 	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
 	transports.TCP.Proxies = tcp.Proxies{From: s.Proxy.From, ReadHeader: proxyproto.ReadHeader}

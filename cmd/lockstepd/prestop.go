@@ -20,7 +20,7 @@ const (
 	prestopAttempt = 5 * time.Second
 	// prestopUnready is how long a node must be unable to serve before it counts as useless. An election takes much less.
 	prestopUnready = 10 * time.Second
-	// prestopLinger lets load balancers take the node out. Nodes that are stopped together also all get their answers in that time.
+	// prestopLinger lets load balancers take the node out. Nodes that are stopped together also all get their responses in that time.
 	prestopLinger = 5 * time.Second
 )
 
@@ -57,18 +57,18 @@ It does not wait for the quorum if that would be useless: if the node has been u
 	return cmd
 }
 
-// awaitStop returns why the node may stop, or its last refusal after timeout. ask requests a path of the admin HTTP server.
+// awaitStop returns why the node may stop, or its last rejection after timeout. ask requests a path of the admin HTTP server.
 func awaitStop(timeout time.Duration, ask func(path string) error) (why string, err error) {
 	began := time.Now()
 	for lastReady := began; ; time.Sleep(time.Second) {
-		refusal := ask("/may-stop")
+		rejection := ask("/may-stop")
 		switch {
-		case refusal == nil:
+		case rejection == nil:
 			return "the cluster keeps its quorum without this node", nil
-		case errors.Is(refusal, nodes.ErrFewVoters):
+		case errors.Is(rejection, nodes.ErrFewVoters):
 			return nodes.ErrFewVoters.Error(), nil
 		case time.Since(began) >= timeout:
-			return "", refusal
+			return "", rejection
 		case ask("/readyz") == nil:
 			lastReady = time.Now()
 		case time.Since(lastReady) >= prestopUnready:

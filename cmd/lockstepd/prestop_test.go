@@ -17,7 +17,7 @@ func TestPrestopWaitsOnlyWhileThatHelps(t *testing.T) {
 	const timeout, always = time.Hour, 2 * time.Hour
 	for _, c := range []struct {
 		name                   string
-		refusal                error
+		rejection              error
 		needed, unready, waits time.Duration
 	}{
 		{"a healthy cluster", nil, 0, 0, 0},
@@ -30,10 +30,10 @@ func TestPrestopWaitsOnlyWhileThatHelps(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
-				refusesFor := map[string]time.Duration{"/may-stop": c.needed, "/readyz": c.unready}
+				rejectsFor := map[string]time.Duration{"/may-stop": c.needed, "/readyz": c.unready}
 				_, err := awaitStop(timeout, func(path string) error {
-					if time.Since(began) < refusesFor[path] {
-						return fmt.Errorf("health: %w", c.refusal)
+					if time.Since(began) < rejectsFor[path] {
+						return fmt.Errorf("health: %w", c.rejection)
 					}
 					return nil
 				})

@@ -88,7 +88,8 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, accep
 	case err != nil:
 		return fmt.Errorf("recover: %w", err)
 	case have.Identity.Node != s.Node || have.Identity.Cluster != s.Cluster:
-		return coded(exitcode.Config, "recover: %s belongs to node %s of cluster %s, but the configuration is for node %s of cluster %s: check both",
+		return coded(exitcode.Config,
+			"recover: %s belongs to node %s of cluster %s, but the configuration is for node %s of cluster %s: check both",
 			s.Data, have.Identity.Node, have.Identity.Cluster, s.Node, s.Cluster)
 	}
 	others := slices.DeleteFunc(slices.Clone(have.End.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
@@ -141,7 +142,7 @@ The old data is in %s. Remove it when you do not need it any more.
 %s
 What to do next:
   1. Start this node:  lockstepd serve%s
-  2. Remove the data directories of all other nodes. The cluster refuses their old data.
+  2. Remove the data directories of all other nodes. The cluster rejects their old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
 `, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.Kept.Explain(keepLeases), configFlag(file))
@@ -170,9 +171,9 @@ func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Serv
 	for _, m := range others {
 		theirs := run[m.Node]
 		switch {
-		case theirs.Refuses != "":
+		case theirs.Rejects != "":
 			return coded(exitcode.Config, "recover: %s is running, but did not report its data (%s): "+
-				"stop it, and compare its data with `lockstepd recover` there", m.Node, theirs.Refuses)
+				"stop it, and compare its data with `lockstepd recover` there", m.Node, theirs.Rejects)
 		case cmp.Or(cmp.Compare(theirs.Term, own.Term), cmp.Compare(theirs.Index, own.Index)) > 0:
 			return coded(exitcode.Config,
 				"recover: %s has more data, up to entry %d of term %d: stop it, and run this command there", m.Node, theirs.Index, theirs.Term)
@@ -210,8 +211,8 @@ func describeMembers(members []raftwire.Server, run map[string]livenodes.Node) s
 		switch {
 		case !m.Voter:
 			what += " (no vote)"
-		case other.Refuses != "":
-			what += " (running, but refuses to answer: " + other.Refuses + ")"
+		case other.Rejects != "":
+			what += " (running, but refuses to answer: " + other.Rejects + ")"
 		case runs:
 			what += " (running with its data)"
 		}

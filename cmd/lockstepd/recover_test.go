@@ -38,8 +38,8 @@ func TestRecoveryThatIsNotNeeded(t *testing.T) {
 		"another one has less":         {map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1}}, ""},
 		"another one has more":         {map[string]livenodes.Node{"n2": {Term: 3, Index: 11, Epoch: 1}}, "run this command there"},
 		"another one has a later term": {map[string]livenodes.Node{"n2": {Term: 4, Index: 9, Epoch: 1}}, "run this command there"},
-		"another one refuses":          {map[string]livenodes.Node{"n2": {Refuses: "no"}}, "did not report its data (no)"},
-		"a majority refuses":           {map[string]livenodes.Node{"n2": {Refuses: "no"}, "n3": {Refuses: "no"}}, "nothing is lost"},
+		"another one rejects":          {map[string]livenodes.Node{"n2": {Rejects: "no"}}, "did not report its data (no)"},
+		"a majority rejects":           {map[string]livenodes.Node{"n2": {Rejects: "no"}, "n3": {Rejects: "no"}}, "nothing is lost"},
 		"another one has recovered": {
 			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has already begun epoch 1700000000",
 		},

@@ -29,7 +29,7 @@ type redisPort struct {
 	full   func()
 }
 
-// run runs the node, and serves the port meanwhile. When ctx ends, the commands that have begun get their answers before the node stops.
+// run runs the node, and serves the port meanwhile. When ctx ends, the commands that have begun get their responses before the node stops.
 func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logger) error {
 	clocks := system.Clocks()
 	cfg := redis.Config{Anonymous: p.Anonymous, Databases: int(p.Databases), Address: p.address, Sentinels: p.Sentinels}
@@ -38,7 +38,7 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logge
 		Plain: p.Plain, TLS12: p.TLS12, Anonymous: p.Anonymous != "", From: p.From,
 		Proxies: p.limits.Proxies, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
 	}, tcp.PortDeps{
-		Auth: p.gate, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, Refusal: redisRefusal, Full: p.full,
+		Auth: p.gate, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, Rejection: redisRejection, Full: p.full,
 	})
 	logger.Info("the Redis port is open", "address", p.listener.Addr().String(), "plain", p.Plain, "anonymous", p.Anonymous,
 		"advertise", p.address)
@@ -56,7 +56,7 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logge
 	return node.Run(running)
 }
 
-func redisRefusal(why error) string {
+func redisRejection(why error) string {
 	remedy := "an operator can add it to redis.from"
 	if errors.Is(why, tcp.ErrPlain) {
 		remedy = "use rediss:// or redis-cli --tls, or ask an operator to set redis.plain"

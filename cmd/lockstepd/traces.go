@@ -34,6 +34,6 @@ func findTraces(s *nodeconfig.Settings) (string, error) {
 	latest := time.Unix(max(time.Now().Unix(), saved.Unix(), audited.Unix())+1, 0)
 	return fmt.Sprintf("%s. If the data volumes still exist, start the nodes with them. "+
 		"If all are lost, stop %s and run `lockstepd backup restore %s --config NODE.yaml` there. "+
-		"To begin without the old locks, values and rights, start all nodes with `--form-ignore-before %s`",
+		"To begin without the old locks, values and permissions, start all nodes with `--form-ignore-before %s`",
 		found, s.Node, file, latest.UTC().Format(time.RFC3339)), nil
 }

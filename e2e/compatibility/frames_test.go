@@ -23,13 +23,13 @@ import (
 	"lockstep/transport"
 )
 
-// A node gets the bytes that a released client sent. Its answers must have all that the released node said, and may have more fields.
+// A node gets the bytes that a released client sent. Its responses must have all that the released node said, and may have more fields.
 func TestFramesOfEveryRelease(t *testing.T) {
 	testenv.EachFixture(t, "frames", recordConversation, func(t *testing.T, released conversation) {
 		synctest.Test(t, func(t *testing.T) {
-			for i, answers := range released.replay(t) {
+			for i, responses := range released.replay(t) {
 				stream := released.Streams[i]
-				want, got := decode(t, stream.Purpose, stream.Answers), decode(t, stream.Purpose, answers)
+				want, got := decode(t, stream.Purpose, stream.Responses), decode(t, stream.Purpose, responses)
 				require.NotEmpty(t, want)
 				require.Len(t, got, len(want), "stream %d", i)
 				for n := range want {
@@ -40,7 +40,7 @@ func TestFramesOfEveryRelease(t *testing.T) {
 	})
 }
 
-// replay returns the answers of a new node on each stream.
+// replay returns the responses of a new node on each stream.
 func (c conversation) replay(t *testing.T) [][]byte {
 	network, cluster := startNode(t)
 	var reading sync.WaitGroup
@@ -49,20 +49,20 @@ func (c conversation) replay(t *testing.T) [][]byte {
 	id := cluster.Node("n1").Status().GetClusterId()
 	conn := cluster.Connect(network, "n1")
 	opened := time.Now()
-	streams, answers := make([]transport.Stream, len(c.Streams)), make([][]byte, len(c.Streams))
+	streams, responses := make([]transport.Stream, len(c.Streams)), make([][]byte, len(c.Streams))
 	for _, w := range c.Writes {
 		time.Sleep(w.At - time.Since(opened))
 		if streams[w.Stream] == nil {
 			stream, err := conn.OpenStream(t.Context(), c.Streams[w.Stream].Purpose)
 			require.NoError(t, err)
 			streams[w.Stream] = stream
-			reading.Go(func() { answers[w.Stream], _ = io.ReadAll(stream) }) // until the node stops
+			reading.Go(func() { responses[w.Stream], _ = io.ReadAll(stream) }) // until the node stops
 		}
 		_, err := streams[w.Stream].Write(bytes.ReplaceAll(w.Data, []byte(c.ClusterID), []byte(id)))
 		require.NoError(t, err)
 	}
 	time.Sleep(time.Second)
-	return answers
+	return responses
 }
 
 // decode returns the fields of each frame that a node sent on a stream.

@@ -29,8 +29,8 @@ type conversation struct {
 
 type recordedStream struct {
 	Purpose transport.Purpose
-	// Answers has all bytes that the node sent.
-	Answers []byte
+	// Responses has all bytes that the node sent.
+	Responses []byte
 }
 
 // recordedWrite has bytes that the client sent.
@@ -179,6 +179,6 @@ func (s recordingStream) Read(p []byte) (int, error) {
 	s.to.mu.Lock()
 	defer s.to.mu.Unlock()
 	stream := &s.to.Streams[s.index]
-	stream.Answers = append(stream.Answers, p[:n]...)
+	stream.Responses = append(stream.Responses, p[:n]...)
 	return n, err
 }

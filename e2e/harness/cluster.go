@@ -32,7 +32,7 @@ import (
 const (
 	// waitTimeout bounds every wait for a state of the cluster.
 	waitTimeout = 30 * time.Second
-	// statusTimeout bounds the wait for one node's answer. Without a quorum, the node first looks
+	// statusTimeout bounds the wait for one node's response. Without a quorum, the node first looks
 	// for one.
 	statusTimeout = 4 * time.Second
 	// pollInterval is how often a condition is checked.
@@ -51,7 +51,7 @@ type Options struct {
 	Redis bool
 	// Serve has additional arguments for each node.
 	Serve []string
-	// Name is as in localcluster.Layout. Beside, if not nil, is the cluster whose authority this one shares.
+	// Name is as in localcluster.Layout. Beside, if not nil, is the cluster whose CA this one shares.
 	Name   string
 	Beside *Cluster
 	// Before, if not nil, is called before the nodes start.
@@ -150,7 +150,7 @@ func Prepare(t testing.TB, dir string, nodes int) (localcluster.Layout, *localcl
 func (c *Cluster) Layout() localcluster.Layout {
 	layout := localcluster.Layout{Root: c.Data, Name: c.options.Name}
 	if c.options.Beside != nil {
-		layout.Authority = c.options.Beside.Layout().PKI()
+		layout.CA = c.options.Beside.Layout().PKI()
 	}
 	return layout
 }
@@ -165,7 +165,7 @@ func (c *Cluster) Spare(t testing.TB) *Node {
 	n := &Node{Name: fmt.Sprintf("%s%d", cmp.Or(c.options.Name, "n"), len(c.Nodes)+1), Address: FreeAddress(t)}
 	n.args = c.Layout().Serve(n.Name, c.options.Serve...)
 	p := Start(t, Command{Path: Binary(t, "lockstepd"), Args: []string{
-		"certs", "node", n.Name, "--authority", c.Layout().PKI(), "--dir", c.Layout().NodeDir(n.Name), "--host", "127.0.0.1",
+		"certs", "node", n.Name, "--ca-dir", c.Layout().PKI(), "--dir", c.Layout().NodeDir(n.Name), "--host", "127.0.0.1",
 	}})
 	require.Zero(t, p.Wait(t), p.Output())
 	require.NoError(t, os.WriteFile(c.Layout().Config(n.Name), fmt.Appendf(nil,
@@ -307,7 +307,7 @@ func (c *Cluster) WaitServing(t testing.TB, nodes ...*Node) {
 			if at == nil || of == nil {
 				return false
 			}
-			reached, leads := logpos.Point(at.Position).Index(), logpos.Point(of.Position).Index()
+			reached, leads := logpos.Position(at.Position).Index(), logpos.Position(of.Position).Index()
 			return reached+8 >= leads && at.Term == of.Term
 		})
 	}

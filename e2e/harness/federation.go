@@ -14,7 +14,7 @@ import (
 // FederationName is the name of every Federation.
 const FederationName = "test"
 
-// Federation is several clusters under one authority, by name. The nodes of cluster a are a1, a2 and so on.
+// Federation is several clusters under one CA, by name. The nodes of cluster a are a1, a2 and so on.
 type Federation map[string]*Cluster
 
 // StartFederation starts a cluster for each name, and joins them with the command line. The first one owns all paths.

@@ -70,9 +70,9 @@ func install(t *testing.T, r *release) {
 	require.NoError(t, err)
 	defer redis.Close()
 	fmt.Fprintf(redis, "*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\n", len(password), password)
-	answer, err := bufio.NewReader(redis).ReadString('\n')
+	response, err := bufio.NewReader(redis).ReadString('\n')
 	require.NoError(t, err)
-	assert.Equal(t, "+OK\r\n", answer)
+	assert.Equal(t, "+OK\r\n", response)
 	w.requireNothingLost()
 }
 
@@ -208,13 +208,13 @@ func renew(t *testing.T, r *release) {
 	r.requireStops(0)
 	w.requireNothingLost()
 
-	// The authority outlives the release, and nodes that all stop do not wait for each other.
+	// The CA outlives the release, and nodes that all stop do not wait for each other.
 	r.run("helm uninstall lockstep; kubectl wait --for delete pod/lockstep-{0,1,2} --timeout 1m")
 	r.run("helm install lockstep $chart --wait")
 	w.requireContinues()
 }
 
-// ownCertificates makes Secrets as cert-manager fills them: ca.crt is the root, and tls.crt ends with the issuing authority.
+// ownCertificates makes Secrets as cert-manager fills them: ca.crt is the root, and tls.crt ends with the issuing CA.
 const ownCertificates = `
 issue() { openssl req -x509 -config /dev/null -newkey ec:curve -nodes -days 90 -subj /CN=$1 -keyout $1.key -out $1.crt "${@:2}"; }
 openssl ecparam -name prime256v1 -out curve

@@ -21,7 +21,7 @@ func TestRules(t *testing.T) {
 	}}
 	for _, c := range []struct {
 		principal string
-		verb      Verbs
+		verb      Permissions
 		path      string
 		may       bool
 	}{
@@ -54,19 +54,19 @@ func TestRules(t *testing.T) {
 	assert.True(t, none.Of("nobody").Some())
 }
 
-func TestListsThatSayNothingSensibleAreRefused(t *testing.T) {
+func TestListsThatSayNothingSensibleAreRejected(t *testing.T) {
 	name := func(string) string { return "" }
 	many := make([]Rule, MaxEntries+1)
 	for want, rules := range map[string][]Rule{
-		"":                {{"a", "/", Admin}, {"b", "/", Read}, {"a", "/x", Read}},
-		"at most 1024":    many,
-		"has no name":     {{"", "/", Admin}},
-		"only at the end": {{"a*b", "/", Admin}},
-		"no valid right":  {{"a", "/", 0}},
-		"names no valid":  {{"a", "/", 64}},
-		"does not start":  {{"a", "x", Read}},
-		"write one":       {{"a", "/x", Read}, {"a", "/x", Acquire}},
-		"not in order":    {{"b", "/x", Read}, {"a", "/x", Acquire}},
+		"":                    {{"a", "/", Admin}, {"b", "/", Read}, {"a", "/x", Read}},
+		"at most 1024":        many,
+		"has no name":         {{"", "/", Admin}},
+		"only at the end":     {{"a*b", "/", Admin}},
+		"no valid permission": {{"a", "/", 0}},
+		"names no valid":      {{"a", "/", 64}},
+		"does not start":      {{"a", "x", Read}},
+		"write one":           {{"a", "/x", Read}, {"a", "/x", Acquire}},
+		"not in order":        {{"b", "/x", Read}, {"a", "/x", Acquire}},
 	} {
 		l := List{Rules: rules}
 		if got := l.Check(name); want == "" {
@@ -78,9 +78,9 @@ func TestListsThatSayNothingSensibleAreRefused(t *testing.T) {
 }
 
 func TestVerbsNameExactlyTheirMembers(t *testing.T) {
-	for v := Verbs(1); v <= all; v++ {
+	for v := Permissions(1); v <= all; v++ {
 		var want []string
-		for i, one := range []Verbs{Read, Acquire, Value, Force, Admin} {
+		for i, one := range []Permissions{Read, Acquire, Value, Force, Admin} {
 			if v&one != 0 {
 				want = append(want, []string{"read", "acquire", "value", "force", "admin"}[i])
 			}
@@ -96,12 +96,12 @@ var (
 	paths    = []string{"/a", "/a/b", "/a/b/c", "/a/bc", "/a-b", "/a-b/c", "/a0", "/a0/x", "/b", "/b/a"}
 )
 
-func drawList(t *rapid.T) List {
+func generateList(t *rapid.T) List {
 	l := List{}
 	for _, path := range prefixes {
 		for _, name := range names {
 			if rapid.IntRange(0, 9).Draw(t, "rule") == 0 {
-				l.Rules = append(l.Rules, Rule{name, path, Verbs(rapid.IntRange(1, int(all)).Draw(t, "verbs"))})
+				l.Rules = append(l.Rules, Rule{name, path, Permissions(rapid.IntRange(1, int(all)).Draw(t, "verbs"))})
 			}
 		}
 	}
@@ -112,7 +112,7 @@ func drawList(t *rapid.T) List {
 // The ranges contain exactly the paths that a principal may read.
 func TestProp_ReadableRangesEqualTheRules(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := drawList(t)
+		l := generateList(t)
 		for _, principal := range []string{"a", "ab", "b", "c"} {
 			of := l.Of(principal)
 			for _, prefix := range prefixes {
@@ -132,10 +132,10 @@ func TestProp_ReadableRangesEqualTheRules(t *testing.T) {
 	})
 }
 
-// Without its idle rules, a list gives the same rights.
+// Without its idle rules, a list gives the same permissions.
 func TestProp_IdleRulesGiveNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := drawList(t)
+		l := generateList(t)
 		less := List{}
 		idle := map[Rule]bool{}
 		for _, i := range l.Idle() {

@@ -12,7 +12,7 @@ import (
 // MaxEntries bounds the rules of a list, its quotas, its revoked certificates and its passwords.
 const MaxEntries = 1024
 
-// List says who may do what. Rules only give rights and never take any away, so their order does not
+// List says who may do what. Rules only give permissions and never take any away, so their order does not
 // matter, and two rules cannot contradict each other. Without rules, everybody may do everything.
 //
 // A List must not be changed once it is in use.
@@ -27,12 +27,12 @@ type List struct {
 	Passwords []Password
 }
 
-// Rule gives rights to the principals that match a pattern, at a path and everywhere below it.
+// Rule gives permissions to the principals that match a pattern, at a path and everywhere below it.
 type Rule struct {
 	// Principal is the name of a principal. A "*" at its end stands for any further characters.
-	Principal string
-	Path      string
-	Verbs     Verbs
+	Principal   string
+	Path        string
+	Permissions Permissions
 }
 
 func (r Rule) compare(other Rule) int {
@@ -40,7 +40,9 @@ func (r Rule) compare(other Rule) int {
 }
 
 // String formats a rule as a sentence without a final period.
-func (r Rule) String() string { return fmt.Sprintf("%s may %v at %s", r.Principal, r.Verbs, r.Path) }
+func (r Rule) String() string {
+	return fmt.Sprintf("%s may %v at %s", r.Principal, r.Permissions, r.Path)
+}
 
 // Sort brings the list into its order.
 func (l *List) Sort() {
@@ -65,15 +67,15 @@ func (l *List) Check(checkName func(string) string) string {
 
 func (l *List) checkRules(checkName func(string) string) string {
 	if len(l.Rules) > MaxEntries {
-		return fmt.Sprintf("there are %d rules, at most %d are allowed: use patterns for principals that have the same rights",
+		return fmt.Sprintf("there are %d rules, at most %d are allowed: use patterns for principals that have the same permissions",
 			len(l.Rules), MaxEntries)
 	}
 	for i, r := range l.Rules {
 		if what := checkPattern(r.Principal, checkName); what != "" {
 			return what
 		}
-		if !r.Verbs.Valid() {
-			return fmt.Sprintf("the rule for %q at %q names no valid right", r.Principal, r.Path)
+		if !r.Permissions.Valid() {
+			return fmt.Sprintf("the rule for %q at %q names no valid permission", r.Principal, r.Path)
 		}
 		if err := lockpath.ValidatePrefix(r.Path); err != nil {
 			return fmt.Sprintf("the rule for %q at %q: %v", r.Principal, r.Path, err)
@@ -83,7 +85,7 @@ func (l *List) checkRules(checkName func(string) string) string {
 		}
 		switch c := l.Rules[i-1].compare(r); {
 		case c == 0:
-			return fmt.Sprintf("two rules give rights to %q at %s: write one with all of them", r.Principal, r.Path)
+			return fmt.Sprintf("two rules give permissions to %q at %s: write one with all of them", r.Principal, r.Path)
 		case c > 0:
 			return "the rules are not in order of path and principal"
 		}
@@ -108,7 +110,8 @@ type Idle struct{ Rule, By Rule }
 func (l *List) Idle() (idle []Idle) {
 	for _, r := range l.Rules {
 		i := slices.IndexFunc(l.Rules, func(by Rule) bool {
-			return by != r && includes(by.Principal, r.Principal) && lockpath.Contains(by.Path, r.Path) && r.Verbs.include()&^by.Verbs.include() == 0
+			return by != r && includes(by.Principal, r.Principal) && lockpath.Contains(by.Path, r.Path) &&
+				r.Permissions.include()&^by.Permissions.include() == 0
 		})
 		if i >= 0 {
 			idle = append(idle, Idle{Rule: r, By: l.Rules[i]})
@@ -138,5 +141,5 @@ func (l *List) Own(principal string) List {
 
 // Governed reports whether any principal is an operator.
 func (l *List) Governed() bool {
-	return slices.ContainsFunc(l.Rules, func(r Rule) bool { return r.Path == lockpath.Root && r.Verbs&Admin != 0 })
+	return slices.ContainsFunc(l.Rules, func(r Rule) bool { return r.Path == lockpath.Root && r.Permissions&Admin != 0 })
 }

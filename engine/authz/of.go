@@ -7,7 +7,7 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// Of holds the rights of one principal. It is immutable. The nil Of may do everything.
+// Of holds the permissions of one principal. It is immutable. The nil Of may do everything.
 type Of struct {
 	// rules are those that match the principal.
 	rules []Rule
@@ -18,7 +18,7 @@ type Of struct {
 // Span is a range of paths in byte order, from From up to but not including To.
 type Span struct{ From, To string }
 
-// Of returns the rights of a principal. A nil list has no rules.
+// Of returns the permissions of a principal. A nil list has no rules.
 func (l *List) Of(principal string) *Of {
 	if l == nil || len(l.Rules) == 0 {
 		return nil
@@ -33,33 +33,33 @@ func (l *List) Of(principal string) *Of {
 	return of
 }
 
-// May reports whether the principal has a right at a path. v is a single verb.
-func (o *Of) May(v Verbs, path string) bool {
+// May reports whether the principal has a permission at a path. v is a single verb.
+func (o *Of) May(v Permissions, path string) bool {
 	_, may := o.By(v, path)
 	return may
 }
 
-// By returns the rule that gives the principal a right at a path. The rule is empty if there are no
+// By returns the rule that gives the principal a permission at a path. The rule is empty if there are no
 // rules at all.
-func (o *Of) By(v Verbs, path string) (Rule, bool) {
+func (o *Of) By(v Permissions, path string) (Rule, bool) {
 	if o == nil {
 		return Rule{}, true
 	}
 	for _, r := range o.rules {
-		if r.Verbs.include()&v != 0 && lockpath.Contains(r.Path, path) {
+		if r.Permissions.include()&v != 0 && lockpath.Contains(r.Path, path) {
 			return r, true
 		}
 	}
 	return Rule{}, false
 }
 
-// Some reports whether the principal has any right anywhere.
+// Some reports whether the principal has any permission anywhere.
 func (o *Of) Some() bool { return o == nil || len(o.rules) > 0 }
 
-// Operator reports whether the principal may change members, rights and quotas.
+// Operator reports whether the principal may change members, permissions and quotas.
 func (o *Of) Operator() bool { return o.May(Admin, lockpath.Root) }
 
-// Rules returns the rules that give the principal its rights.
+// Rules returns the rules that give the principal its permissions.
 func (o *Of) Rules() []Rule {
 	if o == nil {
 		return nil

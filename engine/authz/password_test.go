@@ -22,7 +22,7 @@ func TestNetworksOfAPassword(t *testing.T) {
 	}
 }
 
-func TestWrongPasswordsAreRefused(t *testing.T) {
+func TestWrongPasswordsAreRejected(t *testing.T) {
 	fine := func(string) string { return "" }
 	for want, spoil := range map[string]func(*authz.Password){
 		"12 hexadecimal digits":   func(p *authz.Password) { p.ID = "0123456x89ab" },

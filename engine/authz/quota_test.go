@@ -61,7 +61,7 @@ func TestRevokedCertificates(t *testing.T) {
 	}
 }
 
-func TestQuotasAndRevocationsThatCannotBeMeantAreRefused(t *testing.T) {
+func TestQuotasAndRevocationsThatCannotBeMeantAreRejected(t *testing.T) {
 	fine := func(string) string { return "" }
 	for want, l := range map[string]List{
 		"": {Quotas: []Quota{{Principal: "*", Locks: 1}}, Revoked: []Revoked{

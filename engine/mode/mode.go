@@ -28,10 +28,10 @@ const Last = 6
 // A new mode must be added to all of these:
 //   - this package: the constants, Last, compatible, joined, All, String and Intent. A Set has room
 //     for seven modes.
-//   - package engine: the names in mode.go, and a ClusterVersion below which the engine refuses the mode.
+//   - package engine: the names in mode.go, and a ClusterVersion below which the engine rejects the mode.
 //     The record of a lock has a token for each mode, so snapshots need a new snapshotVersion.
 //   - the protocol: Mode in api/lockstep/v1/lock.proto, with the same number
-//   - the client: the constants, modeNames, rights, common and ParseMode in client/types.go, intent and excludes in
+//   - the client: the constants, modeNames, permissions, common and ParseMode in client/types.go, intent and excludes in
 //     client/lock_do.go, and the modes in the help and the errors of `lockstep lock` and `convert`
 //   - the oracles: linearizability/history/mode.go, which must not import this package
 //   - the simulated workload: Mode in chaos/plan, with the same number, and the workload that it draws
@@ -47,7 +47,7 @@ var compatible = [Last + 1]Set{
 	Permit:                Of(IntentShared, IntentExclusive, Permit),
 }
 
-// joined is the join table: the weakest mode that has the rights of both. Only Shared and
+// joined is the join table: the weakest mode that has the permissions of both. Only Shared and
 // IntentExclusive join to a third mode, because neither covers the other. Permit joins only with
 // the intent modes.
 var joined = [Last + 1][Last + 1]Mode{
@@ -88,10 +88,10 @@ func (m Mode) String() string {
 // Compatible reports whether different owners may hold a and b at the same time.
 func Compatible(a, b Mode) bool { return compatible[a].Has(b) }
 
-// Join returns the weakest mode that has the rights of both, or 0 if no mode has.
+// Join returns the weakest mode that has the permissions of both, or 0 if no mode has.
 func Join(a, b Mode) Mode { return joined[a][b] }
 
-// Covers reports whether a has all the rights of b.
+// Covers reports whether a has all the permissions of b.
 func Covers(a, b Mode) bool { return joined[a][b] == a }
 
 // Intent returns the mode that announces a grant in mode m on every lock above it.

@@ -9,8 +9,8 @@ func Admit(m mode.Mode, granted, ahead mode.Set) bool {
 	return mode.CompatibleWithAll(m, granted|ahead) && (m != mode.Permit || !ahead.Has(m))
 }
 
-// InTheWay returns the modes in which a request that stands ahead blocks one in mode m.
-func InTheWay(m mode.Mode) mode.Set {
+// Blockers returns the modes in which a request that stands ahead blocks one in mode m.
+func Blockers(m mode.Mode) mode.Set {
 	if m == mode.Permit {
 		return mode.Incompatible(m).With(m)
 	}

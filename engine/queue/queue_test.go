@@ -84,11 +84,11 @@ func TestEachPolicyHasANameOfItsOwn(t *testing.T) {
 	}
 }
 
-// Admit refuses a request because of a mode ahead exactly if InTheWay contains that mode.
-func TestInTheWayIsWhatAdmitRefuses(t *testing.T) {
+// Admit rejects a request because of a mode ahead exactly if Blockers contains that mode.
+func TestInTheWayIsWhatAdmitRejects(t *testing.T) {
 	for m := range mode.All.All() {
 		for ahead := range mode.All.All() {
-			assert.Equal(t, InTheWay(m).Has(ahead), !Admit(m, 0, mode.Of(ahead)), "%v behind %v", m, ahead)
+			assert.Equal(t, Blockers(m).Has(ahead), !Admit(m, 0, mode.Of(ahead)), "%v behind %v", m, ahead)
 		}
 	}
 }

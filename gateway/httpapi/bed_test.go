@@ -121,13 +121,13 @@ func (u user) with(name, value string) user {
 	return u
 }
 
-// leavingAfter returns a user that disconnects if it has no answer by then.
+// leavingAfter returns a user that disconnects if it has no response by then.
 func (u user) leavingAfter(d time.Duration) user {
 	u.Client = &http.Client{Transport: u.Transport, Timeout: d}
 	return u
 }
 
-// reply is an answer. Its outcome is "200", a status with its reason, or "none".
+// reply is a response. Its outcome is "200", a status with its reason, or "none".
 type reply struct {
 	outcome, body string
 	header        http.Header
@@ -198,7 +198,7 @@ func (u user) open() (_ user, id string, header func(sequence int) string) {
 // allow makes "root" the operator, and lets "a" and "b" use /open, with values.
 func (b *bed) allow(quotas string) {
 	root, _, header := b.user("root", b.Leader()).open()
-	root.want("200", "Cluster/SetACL", `{%s,"acl":{"quotas":[%s],"rules":[{"principal":"root","path":"/","rights":16},
-		{"principal":"a","path":"/open","rights":6},{"principal":"b","path":"/open","rights":6}]}}`, header(1), quotas)
+	root.want("200", "Cluster/SetACL", `{%s,"acl":{"quotas":[%s],"rules":[{"principal":"root","path":"/","permissions":16},
+		{"principal":"a","path":"/open","permissions":6},{"principal":"b","path":"/open","permissions":6}]}}`, header(1), quotas)
 	clock.Sleep(time.Second)
 }

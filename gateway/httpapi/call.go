@@ -50,8 +50,8 @@ func (c *call) Value(key any) any {
 
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 
-// ask returns the answer to a frame. It retries through a change of leader, which is safe for every request.
-// A refusal is a *serve.RefusalError, and an outcome in doubt is a problem with CODE_UNKNOWN_OUTCOME.
+// ask returns the response to a frame. It retries through a change of leader, which is safe for every request.
+// A rejection is a *serve.RejectionError, and an outcome in doubt is a problem with CODE_UNKNOWN_OUTCOME.
 func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	f.TraceContext = traceContext(c.header)
 	retry := serve.Retry{Clock: c.conn.clock, Deadline: c.conn.clock.Now().Add(retryDeadline)}
@@ -103,11 +103,11 @@ func (c *call) bindAndHandle(ctx context.Context, from *caller, f *lockstepv1.Cl
 	return response, err
 }
 
-// handle is serve.Handle with refusals as errors.
+// handle is serve.Handle with rejections as errors.
 func handle(ctx context.Context, from *serve.Caller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	answer, err := serve.Handle(ctx, from, f)
-	if refusal := answer.GetRefusal(); refusal != nil {
-		return nil, &serve.RefusalError{Refusal: refusal}
+	if rejection := answer.GetRejection(); rejection != nil {
+		return nil, &serve.RejectionError{Rejection: rejection}
 	}
 	return answer, err
 }

@@ -101,7 +101,7 @@ func (in *input) values(m proto.Message) (n int) {
 	return n
 }
 
-// decode refuses unknown fields: a misspelled condition must not be ignored.
+// decode rejects unknown fields: a misspelled condition must not be ignored.
 func (in *input) decode(m proto.Message) (err error) {
 	if len(in.data) == 0 {
 		return nil

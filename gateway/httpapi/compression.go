@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// minCompressed is the size from which an answer is compressed for a client that accepts gzip. Smaller ones fill a few packets.
+	// minCompressed is the size from which a response is compressed for a client that accepts gzip. Smaller ones fill a few packets.
 	minCompressed = 4 << 10
 	// jsonFactor estimates how many times larger JSON is than protobuf.
 	jsonFactor = 5
 )
 
-// compression compresses large answers, and still refuses compressed requests.
+// compression compresses large answers, and still rejects compressed requests.
 func compression() connect.HandlerOption {
 	compressor := func() connect.Compressor {
 		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
@@ -40,7 +40,7 @@ func (noDecompressor) Reset(io.Reader) error    { return errCompressed }
 func (noDecompressor) Read([]byte) (int, error) { return 0, errCompressed }
 func (noDecompressor) Close() error             { return nil }
 
-// output wraps an answer for package connect. The writer charges for the bytes that it sees, which hides most of the work for a
+// output wraps a response for package connect. The writer charges for the bytes that it sees, which hides most of the work for a
 // compressed answer. So that is charged here.
 func (c *call) output(m proto.Message) *output {
 	if _, backup := m.(*lockstepv1.BackupFrame); !backup && mayCompress(c.header) {
@@ -49,7 +49,7 @@ func (c *call) output(m proto.Message) *output {
 	return &output{m}
 }
 
-// mayCompress reports whether one of the protocols would compress the answer to a request.
+// mayCompress reports whether one of the protocols would compress the response to a request.
 func mayCompress(h http.Header) bool {
 	for _, name := range [...]string{
 		"Accept-Encoding", "Connect-Accept-Encoding", "Connect-Content-Encoding", "Grpc-Accept-Encoding", "Grpc-Encoding",

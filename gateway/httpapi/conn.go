@@ -51,10 +51,10 @@ func connOf(r *http.Request) *clientConn { return r.Context().Value(connKey{}).(
 // maxUncharged limits the requests per connection that are waiting for a password check, or for the client to read a rejection.
 const maxUncharged = 32
 
-// answerAndClose sends a response that is not charged to any principal, and closes the connection. The node's limit on
+// respondAndClose sends a response that is not charged to any principal, and closes the connection. The node's limit on
 // handshakes therefore also limits these responses. An HTTP/2 connection on which others have logged in stays, and pays from its
 // budget: a proxy fails the requests that cross a GOAWAY.
-func answerAndClose(w http.ResponseWriter, r *http.Request, write func()) {
+func respondAndClose(w http.ResponseWriter, r *http.Request, write func()) {
 	cc := connOf(r)
 	defer cc.uncharged.Add(-1)
 	if cc.uncharged.Add(1) > maxUncharged {

@@ -6,5 +6,5 @@
 // A request passes through server.go (origin and size), conn.go (credentials) and methods.go (decoding). Then call.go sends its
 // frames to the node, and errors.go translates any error.
 //
-// A frame is a message of the native protocol. Package serve defines caller, principal, quota, share, refusal and problem.
+// A frame is a message of the native protocol. Package serve defines caller, principal, quota, share, rejection and problem.
 package httpapi

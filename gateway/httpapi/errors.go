@@ -24,10 +24,10 @@ const (
 	headerAddresses = "Lockstep-Addresses"
 )
 
-// reasonOf returns the reason of a refusal, or 0 for other errors.
+// reasonOf returns the reason of a rejection, or 0 for other errors.
 func reasonOf(err error) lockstepv1.Reason {
-	if refused, is := errors.AsType[*serve.RefusalError](err); is {
-		return refused.Refusal.GetReason()
+	if rejected, is := errors.AsType[*serve.RejectionError](err); is {
+		return rejected.Rejection.GetReason()
 	}
 	return 0
 }
@@ -60,7 +60,7 @@ var codes = func() map[string]connect.Code {
 	all := map[string]connect.Code{}
 	for code, reasons := range map[connect.Code]string{
 		connect.CodeInvalidArgument:   "invalid secret_reused sequence_reused sequence_window apart spread",
-		connect.CodePermissionDenied:  "forbidden not_yours not_permitted not_bound",
+		connect.CodePermissionDenied:  "forbidden wrong_credential not_permitted not_bound",
 		connect.CodeNotFound:          "lease_ended lease_unknown not_holder no_grant session_unknown session_expired",
 		connect.CodeAborted:           "held timed_out version revoked cancelled deadlock died upgrade_conflict",
 		connect.CodeResourceExhausted: "quota resource_exhausted",
@@ -73,7 +73,7 @@ var codes = func() map[string]connect.Code {
 	return all
 }()
 
-// renamed gives new names to the problems whose names clash with those of refusals.
+// renamed gives new names to the problems whose names clash with those of rejections.
 var renamed = map[string]string{"resource_exhausted": "busy", "version": "old_member"}
 
 // toConnectError converts err into the error that the client receives. It returns nil for nil.
@@ -81,8 +81,8 @@ func toConnectError(err error) error {
 	if _, is := errors.AsType[*connect.Error](err); is || err == nil {
 		return err
 	}
-	if refused, is := errors.AsType[*serve.RefusalError](err); is {
-		return detailed(reasonName(refused.Refusal.GetReason()), refused.Refusal)
+	if rejected, is := errors.AsType[*serve.RejectionError](err); is {
+		return detailed(reasonName(rejected.Rejection.GetReason()), rejected.Rejection)
 	}
 	if failed, is := errors.AsType[*serve.ProblemError](err); is {
 		word := reasonName(failed.Problem.GetCode())
@@ -101,14 +101,14 @@ func reasonName(value fmt.Stringer) string {
 	return word
 }
 
-// cause is a Refusal or a Problem.
+// cause is a Rejection or a Problem.
 type cause interface {
 	proto.Message
 	GetDetail() string
 	GetRetryAfterNs() int64
 }
 
-// detailed returns an error that carries a refusal or a problem as its detail.
+// detailed returns an error that carries a rejection or a problem as its detail.
 func detailed(reason string, of cause) error {
 	err := failure(cmp.Or(codes[reason], connect.CodeFailedPrecondition), reason, "%s", of.GetDetail())
 	if detail, detailErr := connect.NewErrorDetail(of); detailErr == nil {
@@ -117,8 +117,8 @@ func detailed(reason string, of cause) error {
 	if wait := time.Duration(of.GetRetryAfterNs()); wait > 0 {
 		err.Meta().Set("Retry-After", strconv.Itoa(int((wait+time.Second-1)/time.Second)))
 	}
-	if refusal, is := of.(*lockstepv1.Refusal); is && len(refusal.GetAddresses()) > 0 {
-		err.Meta().Set(headerAddresses, strings.Join(refusal.GetAddresses(), ","))
+	if rejection, is := of.(*lockstepv1.Rejection); is && len(rejection.GetAddresses()) > 0 {
+		err.Meta().Set(headerAddresses, strings.Join(rejection.GetAddresses(), ","))
 	}
 	return err
 }
@@ -127,7 +127,7 @@ var errorWriter = connect.NewErrorWriter()
 
 // writeError answers with an error, in the protocol of the request.
 func writeError(w http.ResponseWriter, r *http.Request, err error) {
-	if failed, is := errors.AsType[*connect.Error](err); is && failed.Code() == connect.CodeUnauthenticated && fromOwnPage(r) {
+	if failed, is := errors.AsType[*connect.Error](err); is && failed.Code() == connect.CodeUnauthenticated && fromOwnUI(r) {
 		failed.Meta().Set("WWW-Authenticate", `Bearer realm="Lockstep"`) // for Basic, the browser would open its own dialog
 	}
 	_ = errorWriter.Write(w, r, toConnectError(err)) // fails only if the client is gone

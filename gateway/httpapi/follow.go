@@ -13,7 +13,7 @@ import (
 // minKeepalive bounds the work for an idle stream.
 const minKeepalive = 250 * time.Millisecond
 
-// follow sends the state of a session and the answers and events after it, until the session is gone.
+// follow sends the state of a session and the responses and events after it, until the session is gone.
 func (c *call) follow(ctx context.Context, dedicated *serve.Caller, keepalive time.Duration, send sender) error {
 	s := c.sessions[0]
 	if keepalive != 0 && keepalive < minKeepalive {
@@ -22,12 +22,12 @@ func (c *call) follow(ctx context.Context, dedicated *serve.Caller, keepalive ti
 	if _, err := handle(ctx, dedicated, s.binding(false /* withoutEvents */)); err != nil {
 		return err
 	}
-	answer, err := handle(ctx, dedicated, frameOf(&lockstepv1.GetSession{Session: s.id}))
+	response, err := handle(ctx, dedicated, frameOf(&lockstepv1.GetSession{Session: s.id}))
 	if err != nil {
 		return err
 	}
 	c.counted = true
-	state := answer.GetSessionState()
+	state := response.GetSessionState()
 	err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_SessionState{SessionState: state}})
 	for over := false; err == nil && !over; {
 		var next *lockstepv1.NodeFrame
@@ -44,7 +44,7 @@ func (c *call) follow(ctx context.Context, dedicated *serve.Caller, keepalive ti
 		case events != nil:
 			err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_SessionEvents{SessionEvents: events}})
 		default:
-			err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_Answer{Answer: next}})
+			err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_Response{Response: next}})
 		}
 		over = slices.ContainsFunc(events.GetEvents(), func(ev *lockstepv1.Event) bool {
 			return ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_GONE
@@ -72,5 +72,5 @@ func indexOf(f *lockstepv1.NodeFrame) uint64 {
 	}
 	m := f.ProtoReflect()
 	body := m.Get(m.WhichOneof(m.Descriptor().Oneofs().ByName("body"))).Message().Interface()
-	return body.(interface{ GetPosition() *lockstepv1.Position }).GetPosition().GetIndex() // every answer of the engine has one
+	return body.(interface{ GetPosition() *lockstepv1.Position }).GetPosition().GetIndex() // every response of the engine has one
 }

@@ -23,7 +23,7 @@ import (
 	"lockstep/transport"
 )
 
-// openHTTP2 returns a connection whose answers are discarded, and its first request.
+// openHTTP2 returns a connection whose responses are discarded, and its first request.
 func openHTTP2(t *testing.T, b *bed, principal string) (net.Conn, *http2.Framer, http2.HeadersFrameParam) {
 	t.Helper()
 	conn := dial(b.servers["n1"], principal)
@@ -75,7 +75,7 @@ func FuzzFrameCounter(f *testing.F) {
 	})
 }
 
-func TestRightsAreCheckedBeforeTheBodyIsRead(t *testing.T) {
+func TestPermissionsAreCheckedBeforeTheBodyIsRead(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.allow("")
 		for principal, method := range map[string]string{"a": "ClusterService/SetACL", "nobody": "LeaseService/Acquire"} {
@@ -103,7 +103,7 @@ func TestDecodingIsBoundedAndCharged(t *testing.T) {
 	})
 }
 
-func TestPrincipalWithoutRightsCausesNoLogEntry(t *testing.T) {
+func TestPrincipalWithoutPermissionsCausesNoLogEntry(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		nobody := b.user("nobody", b.Followers()[0])
 		earlier := nobody.want("200", "Lease/Acquire", `{"path":"/x","untilReleased":true}`).field("secret")

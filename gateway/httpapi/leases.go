@@ -134,18 +134,18 @@ func (c *call) idempotencyKey() ([]byte, error) {
 }
 
 // claim repeats a request until the lease is granted. Each retry keeps the lease's place in the queue, so the engine
-// withdraws the request if the client or this node goes away. waited is the log time between the first answer and the last.
+// withdraws the request if the client or this node goes away. waited is the log time between the first response and the last.
 func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lease *lockstepv1.Leased, waited time.Duration, err error) {
 	var first *lockstepv1.Leased
 	for {
-		answer, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
+		response, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
 		if first != nil && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.sleep(ctx, quotaBackoff) {
 			continue // the principal's other requests should not cost this one its place in the queue
 		}
 		if err != nil {
 			return nil, 0, err
 		}
-		lease = answer.GetLeased()
+		lease = response.GetLeased()
 		first = cmp.Or(first, lease)
 		if lease.GetWaiter() == 0 {
 			return lease, time.Duration(lease.GetTimeNs() - first.GetTimeNs()), nil
@@ -202,11 +202,11 @@ func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendReque
 	if key != nil {
 		request.Nonce = binary.BigEndian.Uint64(key) | 1
 	}
-	answer, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: request}})
+	response, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: request}})
 	if err != nil {
 		return nil, retryableLimit(err)
 	}
-	lease, g := answer.GetLeased(), answer.GetLeased().GetGrant()
+	lease, g := response.GetLeased(), response.GetLeased().GetGrant()
 	return &lockstepv1.LeaseServiceExtendResponse{
 		Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
 		ValidForMs: validFor(lease, 0 /* waited */), And: additionalLocks(lease), Lease: lease.GetSession(),
@@ -220,8 +220,8 @@ func (c *call) release(ctx context.Context, m *lockstepv1.LeaseServiceReleaseReq
 	return new(lockstepv1.LeaseServiceReleaseResponse), retryableLimit(err)
 }
 
-// retryableLimit turns a refusal for an exhausted limit into a problem, which clients retry. The engine does not remember such a
-// refusal of an extension or a release, so a retry can succeed.
+// retryableLimit turns a rejection for an exhausted limit into a problem, which clients retry. The engine does not remember such a
+// rejection of an extension or a release, so a retry can succeed.
 func retryableLimit(err error) error {
 	if reasonOf(err) != lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED {
 		return err

@@ -158,17 +158,17 @@ func TestACallerThatDisconnects(t *testing.T) {
 func TestNoRequestHangsWithoutAQuorum(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		asked := clock.Now()
-		var answers []<-chan reply
+		var responses []<-chan reply
 		b.user("a", "n1").want("200", "Lease/Acquire", forever, rand.Text())
 		for _, name := range b.Names() {
-			answers = append(answers, b.user("a", name).begin("Lease/Acquire", forever, rand.Text()))
+			responses = append(responses, b.user("a", name).begin("Lease/Acquire", forever, rand.Text()))
 		}
 		clock.Sleep(3600 * time.Millisecond) // the first repetition is almost due
 		for _, name := range b.Names() {
 			b.Isolate(name)
 		}
-		for _, answer := range answers {
-			require.Equal(t, "503 unknown_outcome", (<-answer).outcome)
+		for _, response := range responses {
+			require.Equal(t, "503 unknown_outcome", (<-response).outcome)
 		}
 		require.Less(t, clock.Since(asked), engine.ClaimWithin-500*time.Millisecond, "a caller must learn of it while it has its place")
 		b.user("a", "n1").want("503 no_leader", "Lease/Acquire", `{"path":"/y"}`)

@@ -44,11 +44,11 @@ func outcomeOf(reason string) serve.Outcome {
 	case code == connect.CodeUnavailable && reason != "moving":
 		return serve.OutcomeFailed
 	default:
-		return serve.OutcomeRefused
+		return serve.OutcomeRejected
 	}
 }
 
-// loginFailed logs and counts credentials that the node has refused.
+// loginFailed logs and counts credentials that the node has rejected.
 func (cc *clientConn) loginFailed(why error) {
 	cc.Report(why)
 	if meter := cc.node.Meter(); meter != nil {

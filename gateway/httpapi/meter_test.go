@@ -24,7 +24,7 @@ func TestRequestsCountOnceWithTheirOutcome(t *testing.T) {
 			assert.Equal(t, want, b.meter.Take(), r.body)
 		}
 		counts(a.post("Lease/Acquire", `{"path":"/open/a"}`), "http ok")
-		counts(a.post("Lease/Acquire", `{"path":"/open/a"}`), "http refused")
+		counts(a.post("Lease/Acquire", `{"path":"/open/a"}`), "http rejected")
 		counts(a.leavingAfter(time.Second).post("Lease/Acquire", `{"path":"/open/a","waitMs":-1}`), "http cancelled untimed")
 		counts(a.post("Lease/Acquire", `{"path":"/open/a","waitMs":-1}`), "http ok untimed")
 		counts(a.post("Lease/Acquire", `{"path":"/closed"}`), "http denied")
@@ -33,7 +33,7 @@ func TestRequestsCountOnceWithTheirOutcome(t *testing.T) {
 			counts(b.user("a", node).overHTTP2().with("Content-Type", media).post("Lease/Acquire", "\x00\x00\x00\x00\x00"), "http invalid")
 		}
 		counts(a.send("LOCK", "/open/state", strings.NewReader(`{"ID":"1"}`)), "terraform ok")
-		counts(a.send("LOCK", "/open/state", strings.NewReader(`{"ID":"2"}`)), "terraform refused")
+		counts(a.send("LOCK", "/open/state", strings.NewReader(`{"ID":"2"}`)), "terraform rejected")
 		counts(a.with("Authorization", "Bearer wrong").post("Lease/Acquire", `{}`), "http denied untimed", "http login")
 		b.Isolate(node)
 		counts(a.post("Lease/Acquire", `{"path":"/open/b"}`), "http failed")

@@ -89,7 +89,7 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 		if err := c.decode(in, request, to.maxBytes); err != nil {
 			return nil, toConnectError(err)
 		}
-		response, err := c.answer(ctx, request, responses)
+		response, err := c.respond(ctx, request, responses)
 		return c.output(response), toConnectError(err)
 	}
 	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), unary, options)
@@ -101,9 +101,9 @@ func typeOf(m protoreflect.MessageDescriptor) protoreflect.MessageType {
 	return found
 }
 
-// answer executes a unary method. Except in LeaseService, a request is the body of a ClientFrame, and a response has the same
+// respond executes a unary method. Except in LeaseService, a request is the body of a ClientFrame, and a response has the same
 // field numbers as NodeFrame.
-func (c *call) answer(ctx context.Context, request proto.Message, responses protoreflect.MessageType) (proto.Message, error) {
+func (c *call) respond(ctx context.Context, request proto.Message, responses protoreflect.MessageType) (proto.Message, error) {
 	switch m := request.(type) {
 	case *lockstepv1.LeaseServiceAcquireRequest:
 		return c.acquire(ctx, m)

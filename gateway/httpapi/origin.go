@@ -12,7 +12,7 @@ import (
 // method that changes something.
 func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	origins := r.Header["Origin"]
-	if len(origins) == 0 || fromOwnPage(r) {
+	if len(origins) == 0 || fromOwnUI(r) {
 		return true
 	}
 	if len(origins) > 1 || !slices.Contains(s.cfg.Origins, origins[0]) {
@@ -32,10 +32,10 @@ func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	h.Set("Access-Control-Allow-Methods", "GET, POST")
 	h.Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
 	h.Set("Access-Control-Max-Age", "3600")
-	answerAndClose(w, r, func() { w.WriteHeader(http.StatusNoContent) })
+	respondAndClose(w, r, func() { w.WriteHeader(http.StatusNoContent) })
 	return false
 }
 
-// fromOwnPage reports whether a request comes from a page with the same origin as the API. Only the browser can tell, because a proxy
+// fromOwnUI reports whether a request comes from a page with the same origin as the API. Only the browser can tell, because a proxy
 // may change Host. Scripts cannot set this header (https://www.w3.org/TR/fetch-metadata/).
-func fromOwnPage(r *http.Request) bool { return r.Header.Get("Sec-Fetch-Site") == "same-origin" }
+func fromOwnUI(r *http.Request) bool { return r.Header.Get("Sec-Fetch-Site") == "same-origin" }

@@ -58,10 +58,10 @@ func TestCallersAreToldOfAMove(t *testing.T) {
 		for _, via := range []connect.ClientOption{connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON()} {
 			c := connect.NewClient[lockstepv1.LeaseServiceAcquireRequest, lockstepv1.LeaseServiceAcquireResponse](a, "http://node"+acquirePath, via)
 			_, err := c.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/open/x"}))
-			var refused *connect.Error
-			require.ErrorAs(t, err, &refused)
-			require.Equal(t, connect.CodeFailedPrecondition, refused.Code())
-			require.Equal(t, addresses, refused.Meta().Get(headerAddresses))
+			var rejected *connect.Error
+			require.ErrorAs(t, err, &rejected)
+			require.Equal(t, connect.CodeFailedPrecondition, rejected.Code())
+			require.Equal(t, addresses, rejected.Meta().Get(headerAddresses))
 		}
 	})
 }
@@ -89,6 +89,6 @@ func TestRequestsThatNoClusterCanServe(t *testing.T) {
 		root.want("200", "Cluster/Spread", `{%s,"path":"/open"}`, header(1))
 		root.want("400 routes", "Cluster/InitRoutes", `{%s,"federation":"other"}`, header(2))
 		a.want("400 spread", "Lease/Acquire", `{"path":"/open"}`)
-		a.want("400 apart", "Lease/Acquire", `{"path":"/open/x","and":[{"path":"/open/y"}]}`)
+		a.want("400 cross_shard", "Lease/Acquire", `{"path":"/open/x","and":[{"path":"/open/y"}]}`)
 	})
 }

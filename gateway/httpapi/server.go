@@ -50,7 +50,7 @@ type Node interface {
 	Meter() serve.Meter
 }
 
-// Conn is a connection after its TLS handshake. *secure.GatewayConn implements it.
+// Conn is a connection after its TLS handshake. *authn.GatewayConn implements it.
 type Conn interface {
 	net.Conn
 	// CertificatePeer returns the identity in the client's certificate, or an error from package certs.
@@ -134,10 +134,10 @@ func (s *Server) Close() {
 	_ = s.http.Close() // closing the listener never fails
 }
 
-// serve handles every request. It reads no body before it has authenticated the client, checked its rights and reserved the memory.
+// serve handles every request. It reads no body before it has authenticated the client, checked its permissions and reserved the memory.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if webui.Requested(r) {
-		s.servePage(w, r)
+		s.serveUI(w, r)
 		return
 	}
 	if !s.handleCORS(w, r) {
@@ -283,7 +283,7 @@ func (s *Server) route(r *http.Request) (route, error) {
 
 // reject responds with an error, and closes the connection.
 func reject(w http.ResponseWriter, r *http.Request, err error) {
-	answerAndClose(w, r, func() { writeError(w, r, err) })
+	respondAndClose(w, r, func() { writeError(w, r, err) })
 }
 
 // recoverPanics logs a panic in a handler as an error, and aborts only that request.

@@ -72,8 +72,8 @@ func TestSlowCallersAreCutOff(t *testing.T) {
 		for sent, told := range map[string]string{"": "", head: "", head + "Content-Length: 9\r\n\r\n{": "Lockstep-Reason: too_slow"} {
 			conn, began := dial(b.servers["n1"], "a"), clock.Now()
 			_, _ = io.WriteString(conn, sent)
-			answer, _ := io.ReadAll(conn)
-			assert.Contains(t, string(answer), told)
+			response, _ := io.ReadAll(conn)
+			assert.Contains(t, string(response), told)
 			assert.Less(t, clock.Since(began), 2*readTimeout+time.Second)
 		}
 	})
@@ -168,9 +168,9 @@ func TestPipelinedAndAmbiguousRequests(t *testing.T) {
 		} {
 			conn := dial(b.servers["n1"], "a")
 			go io.WriteString(conn, test.sent)
-			answers, _ := io.ReadAll(conn)
+			responses, _ := io.ReadAll(conn)
 			var got []string
-			for _, m := range statuses.FindAllStringSubmatch(string(answers), -1) {
+			for _, m := range statuses.FindAllStringSubmatch(string(responses), -1) {
 				got = append(got, m[1])
 			}
 			assert.Equal(t, test.want, strings.Join(got, " "), test.sent)

@@ -117,7 +117,7 @@ func (s session) binding(withoutEvents bool) *lockstepv1.ClientFrame {
 	return frameOf(&lockstepv1.BindSession{Session: s.id, Secret: []byte(s.secret), WithoutEvents: withoutEvents})
 }
 
-// skipHeartbeat reports whether f should still be sent after binding s failed with err. One refused session must not stop the
+// skipHeartbeat reports whether f should still be sent after binding s failed with err. One rejected session must not stop the
 // heartbeats of the others. Its own heartbeat is redirected to session 0, whose result is always
 // "not bound": an earlier request with the correct secret may have bound s on this connection.
 func (s session) skipHeartbeat(f *lockstepv1.ClientFrame, err error) bool {

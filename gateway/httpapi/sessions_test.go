@@ -58,8 +58,8 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 				}
 				var granted []uint64
 				for range 7*len(b.Names()) + 1 { // each repetition is answered again
-					if answer := next(t, events).GetAnswer(); answer != nil {
-						require.EqualValues(t, 1, answer.GetQueued().GetWaiter())
+					if response := next(t, events).GetResponse(); response != nil {
+						require.EqualValues(t, 1, response.GetQueued().GetWaiter())
 					} else {
 						granted = append(granted, events.Msg().GetSessionEvents().GetEvents()[0].GetToken())
 					}
@@ -94,10 +94,10 @@ func TestFollowHasAnswersAndKeepalives(t *testing.T) {
 		u.want("200", "Lock/Acquire", exclusive, header(1))
 		stream := follow(500)
 		defer stream.Close()
-		require.Len(t, next(t, stream).GetSessionState().GetAnswers(), 1)
+		require.Len(t, next(t, stream).GetSessionState().GetResponses(), 1)
 		u.want("200", "Lock/Acquire", exclusive, header(1)) // the state has this answer
 		u.want("200", "Lock/Release", `{%s,"owner":1,"path":"/x","token":1}`, header(2))
-		require.EqualValues(t, 2, next(t, stream).GetAnswer().GetSequence())
+		require.EqualValues(t, 2, next(t, stream).GetResponse().GetSequence())
 		began := clock.Now()
 		require.Nil(t, next(t, stream).GetBody())
 		require.InDelta(t, 500, clock.Since(began).Milliseconds(), 50)
@@ -143,7 +143,7 @@ func TestEachRequestOfASessionShowsItsSecret(t *testing.T) {
 		proxy.want("403 not_bound", "Lock/Acquire", exclusive, header(1))
 		second.want("403 not_bound", "Session/GetSession", `{"session":%s}`, id)
 		u.want("200", "Lock/Acquire", exclusive, header(1))
-		proxy.with(headerSession, wrong).want("403 not_yours", "Lock/Acquire", exclusive, header(1))
+		proxy.with(headerSession, wrong).want("403 wrong_credential", "Lock/Acquire", exclusive, header(1))
 		proxy.with(headerSession, "7").want("400 invalid", "Lock/Acquire", exclusive, header(1))
 		beats := second.with(headerSession, wrong).want("200", "Session/SendHeartbeats",
 			`{"heartbeats":[{"session":%s},{"session":%s}]}`, id, secondID)
@@ -165,12 +165,12 @@ func TestGRPCHasErrorsReflectionAndBackups(t *testing.T) {
 		lease, err := acquire.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/x"}))
 		require.NoError(t, err)
 		_, err = acquire.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/x"}))
-		var refused *connect.Error
-		require.ErrorAs(t, err, &refused)
-		require.Equal(t, "held", refused.Meta().Get(headerReason))
-		detail, err := refused.Details()[0].Value()
+		var rejected *connect.Error
+		require.ErrorAs(t, err, &rejected)
+		require.Equal(t, "held", rejected.Meta().Get(headerReason))
+		detail, err := rejected.Details()[0].Value()
 		require.NoError(t, err)
-		require.Equal(t, lease.Msg.GetToken(), detail.(*lockstepv1.Refusal).GetHolder().GetToken())
+		require.Equal(t, lease.Msg.GetToken(), detail.(*lockstepv1.Rejection).GetHolder().GetToken())
 
 		reflection := grpcreflect.NewClient(u, "http://node", connect.WithGRPC()).NewStream(t.Context())
 		defer reflection.Close()
@@ -193,17 +193,17 @@ func TestGRPCHasErrorsReflectionAndBackups(t *testing.T) {
 	})
 }
 
-// The first attempt ends the session, so the node's retry is refused. That refusal must not suggest that the request had no effect.
-func TestARefusalAfterALostAnswerIsAnUnknownOutcome(t *testing.T) {
+// The first attempt ends the session, so the node's retry is rejected. That rejection must not suggest that the request had no effect.
+func TestARejectionAfterALostAnswerIsAnUnknownOutcome(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		leader, node := b.Leader(), b.Followers()[0]
 		u, _, header := b.user("a", node).open()
 		u.want("200", "Session/GetSession", `{}`)
 		b.Net().PartitionOneWay(leader, node)
-		answer := u.begin("Session/EndSession", `{%s}`, header(1))
+		response := u.begin("Session/EndSession", `{%s}`, header(1))
 		b.Net().ResetConnections(leader, node)
 		b.Net().HealAll()
-		got := <-answer
+		got := <-response
 		require.Equal(t, "503 unknown_outcome", got.outcome)
 		require.Contains(t, got.body, "open a new one")
 	})

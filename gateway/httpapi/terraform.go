@@ -70,7 +70,7 @@ func terraform(w http.ResponseWriter, r *http.Request) {
 
 var escapeSegment = strings.NewReplacer("%", "%25", "/", "%2F", "#", "%23")
 
-// statePath returns the lock for an address. It lies below the address's path, so that rights there apply. Its last segment occurs in
+// statePath returns the lock for an address. It lies below the address's path, so that permissions there apply. Its last segment occurs in
 // no address, so that no state covers another one.
 func statePath(address *url.URL) string {
 	segments := strings.Split(strings.TrimSuffix(address.EscapedPath(), "/"), "/")
@@ -107,7 +107,7 @@ func (c *call) lockState(path string, info lockInfo) error {
 	if err != nil {
 		return err
 	}
-	if holder.Secret != "" && holder.ID == info.ID { // the answer to an earlier attempt was lost, or another principal has copied the ID
+	if holder.Secret != "" && holder.ID == info.ID { // the response to an earlier attempt was lost, or another principal has copied the ID
 		if _, err := c.ask(c, frameOf(&lockstepv1.ExtendLease{Secret: []byte(holder.Secret), Token: holder.token})); reasonOf(err) == 0 {
 			return err
 		}
@@ -115,7 +115,7 @@ func (c *call) lockState(path string, info lockInfo) error {
 	return &lockedError{holder.lockInfo}
 }
 
-// unlockState releases the lock if it has the given ID. A lock of another principal requires the "force" right.
+// unlockState releases the lock if it has the given ID. A lock of another principal requires the "force" permission.
 func (c *call) unlockState(path, id string) error {
 	holder, err := c.stateHolder(path)
 	switch {
@@ -134,13 +134,13 @@ func (c *call) unlockState(path, id string) error {
 // force revokes a grant immediately. It opens a temporary session, because only sessions can revoke.
 func (c *call) force(path string, token uint64) error {
 	secret := rand.Text()
-	answer, err := c.ask(c, frameOf(&lockstepv1.OpenSession{
+	response, err := c.ask(c, frameOf(&lockstepv1.OpenSession{
 		Secret: []byte(secret), TtlNs: int64(engine.DefaultTTL), GraceNs: int64(time.Second), Label: c.label("Terraform"), Host: c.host(),
 	}))
 	if err != nil {
 		return err
 	}
-	c.sessions = []session{{answer.GetSessionOpened().GetSession(), secret}}
+	c.sessions = []session{{response.GetSessionOpened().GetSession(), secret}}
 	header := &lockstepv1.RequestHeader{Session: c.sessions[0].id, Sequence: 1}
 	_, err = c.ask(c, frameOf(&lockstepv1.Revoke{Header: header, Path: path, Token: token, Now: true, Reason: "force-unlock"}))
 	header.Sequence++
@@ -150,8 +150,8 @@ func (c *call) force(path string, token uint64) error {
 
 // stateHolder describes the holder of a lock. The token is 0 if it has none. The ID is never empty, or Terraform would not try again.
 func (c *call) stateHolder(path string) (holder stateLock, err error) {
-	answer, err := c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1}))
-	lock := answer.GetExplanation().GetLock()
+	response, err := c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1}))
+	lock := response.GetExplanation().GetLock()
 	value := lock.GetValue()
 	if value.GetGrant() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.ScopedPrefix) {
 		holder.token, holder.Path = value.GetGrant(), cmp.Or(holder.Path, path)
@@ -160,13 +160,13 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	// Other programs lock the path of the address itself.
 	if len(lock.GetHolders()) == 0 && err == nil {
 		path = lockpath.Parent(path)
-		answer, _ = c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1})) // only for the description
-		lock = answer.GetExplanation().GetLock()
+		response, _ = c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1})) // only for the description
+		lock = response.GetExplanation().GetLock()
 	}
 	holder = stateLock{lockInfo: lockInfo{ID: "none", Path: path, Info: fmt.Sprintf("see `lockstep explain %s`", path)}}
 	for _, g := range lock.GetHolders()[:min(1, len(lock.GetHolders()))] {
 		holder.token, holder.Created = g.GetToken(), c.conn.clock.Now().Add(-time.Duration(lock.GetNowNs()-g.GetSinceNs())).UTC()
-		for _, s := range answer.GetExplanation().GetSessions() {
+		for _, s := range response.GetExplanation().GetSessions() {
 			if s.GetSession() == g.GetSession() {
 				holder.Who = s.GetPrincipal() + " (" + s.GetLabel() + ")"
 			}

@@ -54,7 +54,7 @@ func (f *federation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name, err := url.PathUnescape(r.Header.Get(headerCluster))
 	to := f.find(name)
 	if err != nil || to == nil {
-		refuse(w, r, connect.CodeUnavailable, "no_member", fmt.Errorf("cluster %.100q is in no table that GetRoutes has returned here", name))
+		reject(w, r, connect.CodeUnavailable, "no_member", fmt.Errorf("cluster %.100q is in no table that GetRoutes has returned here", name))
 		return
 	}
 	to.ServeHTTP(w, r)
@@ -99,9 +99,9 @@ func (f *federation) inspect(r *http.Response) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxTable))
 	_ = r.Body.Close()
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	var answer lockstepv1.GetRoutesResponse
-	if (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(body, &answer) == nil {
-		f.learn(answer.GetRoutes().GetTable())
+	var response lockstepv1.GetRoutesResponse
+	if (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(body, &response) == nil {
+		f.learn(response.GetRoutes().GetTable())
 	}
 	return err
 }

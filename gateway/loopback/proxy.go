@@ -44,7 +44,7 @@ func (f *federation) proxy(to Cluster) http.Handler {
 			if origins := r.In.Header["Origin"]; origins != nil { // the node judges it, even if the header Connection names it
 				r.Out.Header["Origin"] = origins
 			}
-			if r.In.URL.Path == routesPath { // inspect reads the answer
+			if r.In.URL.Path == routesPath { // inspect reads the response
 				r.Out.Header.Del("Accept-Encoding")
 			}
 		},
@@ -56,7 +56,7 @@ func (f *federation) proxy(to Cluster) http.Handler {
 		ErrorLog: log.New(io.Discard, "", 0),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			f.announce(w.Header())
-			refuse(w, r, connect.CodeUnavailable, "unknown_outcome", fmt.Errorf("no node answered: retry the request (%w)", err))
+			reject(w, r, connect.CodeUnavailable, "unknown_outcome", fmt.Errorf("no node answered: retry the request (%w)", err))
 		},
 	}
 }

@@ -33,7 +33,7 @@ func route(api http.Handler) http.Handler {
 		host := (&url.URL{Host: r.Host}).Hostname()
 		switch {
 		case host != "127.0.0.1" && host != "localhost": // another site can let its own name point to 127.0.0.1
-			refuse(w, r, connect.CodePermissionDenied, "not_permitted",
+			reject(w, r, connect.CodePermissionDenied, "not_permitted",
 				errors.New("this port serves only the hosts 127.0.0.1 and localhost: for other hosts, use a node's TLS port"))
 		case webui.Requested(r):
 			webui.Serve(w, r)
@@ -43,7 +43,7 @@ func route(api http.Handler) http.Handler {
 	})
 }
 
-func refuse(w http.ResponseWriter, r *http.Request, code connect.Code, reason string, why error) {
+func reject(w http.ResponseWriter, r *http.Request, code connect.Code, reason string, why error) {
 	err := connect.NewError(code, why)
 	err.Meta().Set("Lockstep-Reason", reason)
 	_ = connect.NewErrorWriter().Write(w, r, err) // it fails if the caller has gone

@@ -45,10 +45,10 @@ func (t *Tickets) renew() {
 func (t *Tickets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case !t.admit(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")):
-		refuse(w, r, connect.CodeUnauthenticated, "no_key",
-			errors.New(`open the last address that "lockstep page" has printed in its terminal. Each address works once`))
+		reject(w, r, connect.CodeUnauthenticated, "no_key",
+			errors.New(`open the last address that "lockstep ui" has printed in its terminal. Each address works once`))
 	case r.Method != http.MethodPost || !webui.Calls(r.URL.Path):
-		refuse(w, r, connect.CodePermissionDenied, "not_permitted", errors.New("this port serves only the page: use a node's TLS port"))
+		reject(w, r, connect.CodePermissionDenied, "not_permitted", errors.New("this port serves only the page: use a node's TLS port"))
 	default:
 		r = r.Clone(r.Context())
 		r.Header.Del("Authorization") // a node would take it for a password

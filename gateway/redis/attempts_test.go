@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOnlyAttemptsToAcquireCountAsRefused(t *testing.T) {
+func TestOnlyAttemptsToAcquireCountAsRejected(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.allow("", "")
 		for i, c := range []struct {
 			principal, commands string
-			refused             uint64
+			rejected            uint64
 		}{
 			{"b", "SET $ w NX PX 9000", 2},
 			{"b", "SETNX $ w", 2},
@@ -35,9 +35,9 @@ func TestOnlyAttemptsToAcquireCountAsRefused(t *testing.T) {
 			}
 			holder.oneByOne("DEL "+name, "SET "+name+" v NX")
 			got := b.request(`explain {path: %q}`, Path(0, name)).GetExplanation().GetLock().GetAttempts()
-			assert.Equal(t, c.refused, got.GetRefused(), c.commands)
-			assert.Equal(t, min(c.refused, 1), got.GetGranted(), c.commands)
-			assert.Zero(t, got.GetRefusedSinceNs(), c.commands)
+			assert.Equal(t, c.rejected, got.GetRejected(), c.commands)
+			assert.Equal(t, min(c.rejected, 1), got.GetGranted(), c.commands)
+			assert.Zero(t, got.GetRejectedSinceNs(), c.commands)
 		}
 	})
 }

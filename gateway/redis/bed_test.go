@@ -150,10 +150,10 @@ func (b *bed) request(format string, args ...any) *lockstepv1.NodeFrame {
 	send := func(text string) *lockstepv1.NodeFrame {
 		f := new(lockstepv1.ClientFrame)
 		require.NoError(b.t, prototext.Unmarshal([]byte(text), f))
-		answer, err := serve.Handle(b.t.Context(), caller, f)
+		response, err := serve.Handle(b.t.Context(), caller, f)
 		require.NoError(b.t, err)
-		require.Nil(b.t, answer.GetRefusal())
-		return answer
+		require.Nil(b.t, response.GetRejection())
+		return response
 	}
 	session := send(`open_session {ttl_ns: 10000000000 grace_ns: 1000000000 secret: "` + rand.Text() + `"}`).GetSessionOpened().GetSession()
 	header := fmt.Sprintf("header {session: %d sequence: 1}", session)
@@ -163,9 +163,9 @@ func (b *bed) request(format string, args ...any) *lockstepv1.NodeFrame {
 // allow makes "root" the operator, lets "a" and "b" lock in database 0, and "reader" read there. acl and change are further fields.
 func (b *bed) allow(acl, change string) {
 	b.t.Helper()
-	b.request(`set_acl {HEADER version: %d %s acl {%s rules: [{principal: "root" path: "/" rights: 31},
-		{principal: "a" path: "/redis/0" rights: 3}, {principal: "b" path: "/redis/0" rights: 3},
-		{principal: "reader" path: "/redis/0" rights: 1}]}}`, b.request("get_acl {}").GetAcl().GetVersion(), change, acl)
+	b.request(`set_acl {HEADER version: %d %s acl {%s rules: [{principal: "root" path: "/" permissions: 31},
+		{principal: "a" path: "/redis/0" permissions: 3}, {principal: "b" path: "/redis/0" permissions: 3},
+		{principal: "reader" path: "/redis/0" permissions: 1}]}}`, b.request("get_acl {}").GetAcl().GetVersion(), change, acl)
 	clock.Sleep(time.Second)
 }
 

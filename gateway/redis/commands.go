@@ -130,9 +130,9 @@ func callOf(args []string) call {
 	default:
 		return call{command: found, args: args}
 	}
-	refused := invalidCall(invalid)
-	refused.args = args[:1]
-	return refused
+	rejected := invalidCall(invalid)
+	rejected.args = args[:1]
+	return rejected
 }
 
 func invalidCall(invalid error) call {

@@ -56,7 +56,7 @@ func (c *conn) send(replies []reply) {
 	if size := sizeOf(replies); size <= bufferSize {
 		c.out.replies(replies)
 	} else if c.login.reserve(size) != nil {
-		c.closeWith(errNoRoomForReply)
+		c.closeWith(errNoCapacityForReply)
 	} else {
 		c.out.replies(replies)
 		c.reserve(-size)
@@ -84,9 +84,9 @@ func (c *conn) transact(calls []call) (n int, err error) {
 		if round > 0 && c.server.clocks.Mono.Until(deadline) < serve.RetryInterval {
 			return n, errContended
 		}
-		answer, err := c.submit(len(calls) == 1, deadline)
+		response, err := c.submit(len(calls) == 1, deadline)
 		if errors.Is(err, errMoving) && t.changes() && t.guessed() { // a drain stops only new keys, and this one may exist
-			answer, err = c.ask(t.request(false /* changes */), false /* changes */, deadline)
+			response, err = c.ask(t.request(false /* changes */), false /* changes */, deadline)
 		}
 		switch {
 		case errors.Is(err, errNoPerm) && t.usedCache(): // a script may have built the path from a value that is now gone or hidden
@@ -94,9 +94,9 @@ func (c *conn) transact(calls []call) (n int, err error) {
 		case err != nil:
 			return n, err
 		default:
-			t.learn(answer.GetKeys())
-			if answer.GetKeys().GetChanged() {
-				return n, t.fillInTokens(calls[:n], answer.GetKeys())
+			t.learn(response.GetKeys())
+			if response.GetKeys().GetChanged() {
+				return n, t.fillInTokens(calls[:n], response.GetKeys())
 			}
 		}
 		t.run(calls)
@@ -137,7 +137,7 @@ func (t *txn) prefetch() bool {
 	return len(t.keys) > used
 }
 
-// request builds the request for the last run. Without changes, it is a read. request sorts t.keys into the order of the answer.
+// request builds the request for the last run. Without changes, it is a read. request sorts t.keys into the order of the response.
 func (t *txn) request(changes bool) *lockstepv1.ClientFrame {
 	c := t.conn
 	binary.BigEndian.PutUint64(c.secret[:], binary.BigEndian.Uint64(c.secret[:])+1)
@@ -162,29 +162,29 @@ func (t *txn) sort() {
 }
 
 // learn records the states from which the next run starts. After a commit, these are the states from just before it.
-func (t *txn) learn(answer *lockstepv1.Keys) {
+func (t *txn) learn(response *lockstepv1.Keys) {
 	t.known = t.known[:0]
-	for i, m := range answer.GetKeys() {
+	for i, m := range response.GetKeys() {
 		k := key{path: t.keys[i].path, was: stateOf(m), confirmed: true}
 		t.conn.server.guesses.note(t.conn.principal(), k.path, k.was, t.keys[i].was.token)
-		if answer.GetChanged() {
+		if response.GetChanged() {
 			k.was = t.keys[i].was
 		} else {
-			t.now = answer.GetTimeNs()
+			t.now = response.GetTimeNs()
 		}
 		t.known = append(t.known, k)
 	}
 }
 
 // fillInTokens runs committed calls once more if they got placeholders, now that the cluster has assigned the tokens.
-func (t *txn) fillInTokens(calls []call, answer *lockstepv1.Keys) error {
+func (t *txn) fillInTokens(calls []call, response *lockstepv1.Keys) error {
 	if !t.usedPlaceholder {
 		return nil
 	}
 	done := slices.Clone(t.keys)
 	t.phase = replayTokens
 	t.tokens = map[string]uint64{}
-	for i, m := range answer.GetKeys() {
+	for i, m := range response.GetKeys() {
 		done[i].confirmed = true
 		if m.GetCreated() {
 			t.tokens[done[i].path] = m.GetToken()

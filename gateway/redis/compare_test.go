@@ -85,7 +85,7 @@ func TestRedisGivesTheSameReplies(t *testing.T) {
 	})
 }
 
-// Each node guesses what it has seen last, so most guesses for the pipelines are wrong. Some commands are refused.
+// Each node guesses what it has seen last, so most guesses for the pipelines are wrong. Some commands are rejected.
 func TestProp_PipelinesAndGuessesChangeNoReply(t *testing.T) {
 	d := draws{rand.New(rand.NewPCG(2, 2)), slices.Concat(forms, newForms, []string{
 		"SET K 4097*v", "EVAL `redis.call('set', KEYS[1], 'x') error(redis.call('<get|lockstep.token>', KEYS[2]) and 'e')` 2 K K",
@@ -99,7 +99,7 @@ func TestProp_PipelinesAndGuessesChangeNoReply(t *testing.T) {
 		defer slow.close()
 		for _, each := range []*bed{b, slow} {
 			each.allow(`quotas: [{principal: "a" requests: 1000000}, {principal: "b" requests: 1000000}]
-				rules: [{principal: "a" path: "/redis" rights: 11}, {principal: "b" path: "/redis" rights: 3}]`, "" /* change */)
+				rules: [{principal: "a" path: "/redis" permissions: 11}, {principal: "b" path: "/redis" permissions: 3}]`, "" /* change */)
 		}
 		for range 400 {
 			principal, commands := d.fill("<a|b>"), d.commands()

@@ -42,8 +42,8 @@ type conn struct {
 	ahead readAhead
 	// closing is set once the connection accepts no more commands. It is never cleared.
 	closing bool
-	// refusing is the result of inOutage. interrupted is set by interrupt.
-	refusing    bool
+	// rejecting is the result of inOutage. interrupted is set by interrupt.
+	rejecting   bool
 	interrupted atomic.Bool
 
 	// login is nil until the client has authenticated. Until then, unauthCommands counts its commands, and authErr is the reply to them.
@@ -91,7 +91,7 @@ func (c *conn) serve() {
 		c.keepPartial(rest)
 		c.out.flush()
 		c.payDebt()
-		c.closing = c.closing || c.refusing || c.keysHaveMoved()
+		c.closing = c.closing || c.rejecting || c.keysHaveMoved()
 	}
 }
 
@@ -179,8 +179,8 @@ func (c *conn) keepPartial(rest []byte) {
 // mayGrow reports whether the principal may send a command of this size. If not, it closes the connection.
 func (c *conn) mayGrow(size int) bool {
 	err := c.login.account.Permit(c.server.running, "", int64(size))
-	if refusal, refused := errors.AsType[*serve.RefusalError](err); refused {
-		c.closeWith(errRefused(refusal.Refusal))
+	if rejection, rejected := errors.AsType[*serve.RejectionError](err); rejected {
+		c.closeWith(errRejected(rejection.Rejection))
 	} else if err != nil {
 		c.closeWith(errStopping)
 	}

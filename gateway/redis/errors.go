@@ -40,8 +40,8 @@ var (
 	// errMoving and errMoved must not begin with MOVED or ASK, which would make a library speak Redis Cluster.
 	errMoving = errors.New("LOADING the command was not executed")
 	errMoved  = errors.New("LOADING the command was not executed, because another cluster has the keys")
-	// errNoRoomForReply replaces the replies to commands that were executed.
-	errNoRoomForReply = errors.New("TRYAGAIN the command may have taken effect, but your principal has no memory left for the reply")
+	// errNoCapacityForReply replaces the replies to commands that were executed.
+	errNoCapacityForReply = errors.New("TRYAGAIN the command may have taken effect, but your principal has no memory left for the reply")
 	// errStopping ends a connection, so that its client finds another node.
 	errStopping = errors.New("LOADING this node is not serving requests: use another one")
 	errTimeout  = fmt.Errorf("no leader answered within %v", commandTimeout)
@@ -89,8 +89,8 @@ func errBlocked(path string) error {
 	return fmt.Errorf("ERR the lock is held or waited for through another protocol: `lockstep explain %s` says by whom", path)
 }
 
-// errRefused translates a refusal.
-func errRefused(r *lockstepv1.Refusal) error {
+// errRejected translates a rejection.
+func errRejected(r *lockstepv1.Rejection) error {
 	switch reason := r.GetReason(); {
 	case reason == lockstepv1.Reason_REASON_FORBIDDEN && r.GetPermission() == "force":
 		return errors.New("NOPERM the key belongs to another principal, and " + r.GetDetail())

@@ -33,7 +33,7 @@ func (g *guesses) of(principal, path string) state {
 	return state{}
 }
 
-// note caches the state from an answer. expected is the token that the request assumed. The answers to a release and to the next
+// note caches the state from a response. expected is the token that the request assumed. The responses to a release and to the next
 // acquire can arrive in either order, so an entry with a newer token stays.
 func (g *guesses) note(principal, path string, s state, expected uint64) {
 	slot := g.slot(principal, path)

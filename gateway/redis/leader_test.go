@@ -96,11 +96,11 @@ func TestOldReceiptsMakeRoomForPollers(t *testing.T) {
 			c.do("DEL k")
 			clock.Sleep(pause)
 		}
-		refused := func() bool {
+		rejected := func() bool {
 			return strings.HasPrefix(c.oneByOne("MULTI", "SET k v", "SET l v", "EXEC")[3], "-")
 		}
-		require.True(t, refused())
-		for waited := time.Duration(0); refused(); waited += pause / 4 {
+		require.True(t, rejected())
+		for waited := time.Duration(0); rejected(); waited += pause / 4 {
 			require.Less(t, waited, engine.ReceiptsKept)
 			clock.Sleep(pause / 4)
 		}

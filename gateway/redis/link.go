@@ -17,8 +17,8 @@ import (
 const (
 	// commandTimeout is how long a command may wait for a leader or for CPU time.
 	commandTimeout = serve.RetryTimeout
-	// answerTimeout is how long the last attempt may take at least. It is sent within the first half of that time, or not at all.
-	answerTimeout = time.Second
+	// responseTimeout is how long the last attempt may take at least. It is sent within the first half of that time, or not at all.
+	responseTimeout = time.Second
 	// maxConnsPerLink limits the connections that share a link. A serve.Caller allows twice as many concurrent reads.
 	maxConnsPerLink = 128
 )
@@ -90,7 +90,7 @@ func (l *link) open(node Node) (*serve.Caller, error) {
 			return nil, err
 		}
 		next.IgnoreEvents()
-		next.ShedAfter(answerTimeout / 2)
+		next.ShedAfter(responseTimeout / 2)
 		l.caller = next
 	}
 	return l.caller, nil
@@ -116,7 +116,7 @@ func (r *requestSender) close() {
 
 // send is serve.Handle with a deadline, after which it returns context.Canceled.
 func (r *requestSender) send(s *Server, f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
-	left := max(s.clocks.Mono.Until(deadline), answerTimeout)
+	left := max(s.clocks.Mono.Until(deadline), responseTimeout)
 	if r.caller != nil && !r.caller.Ended() {
 		r.timer.Reset(left)
 	} else {
@@ -128,48 +128,48 @@ func (r *requestSender) send(s *Server, f *lockstepv1.ClientFrame, deadline time
 		r.ctx, r.cancel = caller.Context(context.Background())
 		r.caller, r.timer = caller, s.clocks.Mono.AfterFunc(left, r.cancel)
 	}
-	answer, err := serve.Handle(r.ctx, r.caller, f)
+	response, err := serve.Handle(r.ctx, r.caller, f)
 	if !r.timer.Stop() {
 		r.close()
 	}
-	return answer, err
+	return response, err
 }
 
 // alsoRetried lists the problems that a command waits out, because few Redis clients would retry by themselves.
 var alsoRetried = []lockstepv1.Code{lockstepv1.Code_CODE_NO_QUORUM, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED}
 
-// ask returns the answer to a request, or the error for the client. Until the deadline, it retries through changes of
+// ask returns the response to a request, or the error for the client. Until the deadline, it retries through changes of
 // leader, and waits for the principal's quota. changes says whether the request is a ChangeKeys with actions.
 func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) (*lockstepv1.NodeFrame, error) {
 	if c.pipelineErr != nil {
 		return nil, c.pipelineErr
 	}
 	retry := serve.Retry{Clock: c.server.clocks.Mono, Deadline: deadline, AlsoOn: alsoRetried, ReadOnly: !changes}
-	answer, err := retry.Do(context.Background(), func(inDoubt bool) (*lockstepv1.NodeFrame, error) {
+	response, err := retry.Do(context.Background(), func(inDoubt bool) (*lockstepv1.NodeFrame, error) {
 		if inDoubt {
 			f.GetChangeKeys().IsRetry = true
 		}
 		return c.login.sender.send(c.server, f, deadline)
 	})
 	if err == nil {
-		c.credit(len(answer.GetKeys().GetKeys()))
-		return answer, nil
+		c.credit(len(response.GetKeys().GetKeys()))
+		return response, nil
 	}
 	doubt, inDoubt := errors.AsType[*serve.InDoubtError](err)
 	if inDoubt {
 		err = doubt.Last
 	}
-	refusal, refused := errors.AsType[*serve.RefusalError](err)
-	if !refused { // the rest of the pipeline would fail in the same way
+	rejection, rejected := errors.AsType[*serve.RejectionError](err)
+	if !rejected { // the rest of the pipeline would fail in the same way
 		c.pipelineErr = c.notExecuted(err, retry.Retryable(err))
-	} else if refusal.Refusal.GetReason() == lockstepv1.Reason_REASON_MOVED {
-		c.pipelineErr = errRefused(refusal.Refusal)
+	} else if rejection.Rejection.GetReason() == lockstepv1.Reason_REASON_MOVED {
+		c.pipelineErr = errRejected(rejection.Rejection)
 	}
 	switch {
 	case inDoubt:
 		return nil, fmt.Errorf("%w: %s", errInDoubt, causeOf(err))
-	case refused:
-		return nil, errRefused(refusal.Refusal)
+	case rejected:
+		return nil, errRejected(rejection.Rejection)
 	default:
 		return nil, c.pipelineErr
 	}
@@ -191,8 +191,8 @@ func (c *conn) notExecuted(err error, retryable bool) error {
 
 // causeOf explains an error from the node to a Redis client.
 func causeOf(err error) string {
-	if refusal, refused := errors.AsType[*serve.RefusalError](err); refused {
-		return refusal.Error()
+	if rejection, rejected := errors.AsType[*serve.RejectionError](err); rejected {
+		return rejection.Error()
 	}
 	if p := serve.ProblemOf(err); p != nil && p.GetCode() != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
 		return p.GetDetail()

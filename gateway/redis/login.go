@@ -107,8 +107,8 @@ func (c *conn) authenticate(user, password string) error {
 	return nil
 }
 
-// notAdmitted translates an error from Authenticate or Admit. refused is the error prefix for wrong credentials.
-func (c *conn) notAdmitted(refused string, err error) error {
+// notAdmitted translates an error from Authenticate or Admit. rejected is the error prefix for wrong credentials.
+func (c *conn) notAdmitted(rejected string, err error) error {
 	p := serve.ProblemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
 		c.socket.Report(err)
@@ -119,7 +119,7 @@ func (c *conn) notAdmitted(refused string, err error) error {
 		if c.authFailures >= maxAuthFailures {
 			c.closing = true
 		}
-		return fmt.Errorf("%s %s", refused, p.GetDetail())
+		return fmt.Errorf("%s %s", rejected, p.GetDetail())
 	}
 	c.closing = true // the next commands would get NOAUTH, which no client retries
 	if p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {

@@ -34,7 +34,7 @@ func TestPasswordWorksUntilItIsRevoked(t *testing.T) {
 	})
 }
 
-func TestAnonymousClientsHaveTheRightsOfTheirPrincipal(t *testing.T) {
+func TestAnonymousClientsHaveThePermissionsOfTheirPrincipal(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.serve("n1", Config{Anonymous: "reader"})
 		b.allow("", "")

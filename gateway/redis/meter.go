@@ -31,7 +31,7 @@ type errorClass struct {
 
 // errorClasses lists the kinds. The first one that matches applies, and the last one matches everything.
 var errorClasses = []errorClass{
-	{[]string{"NOSCRIPT", "EXECABORT"}, "", serve.OutcomeRefused},
+	{[]string{"NOSCRIPT", "EXECABORT"}, "", serve.OutcomeRejected},
 	{[]string{"unknown command"}, "unknown_command", serve.OutcomeInvalid},
 	{[]string{"unknown subcommand"}, "unknown_subcommand", serve.OutcomeInvalid},
 	{[]string{"NOAUTH", "WRONGPASS"}, "unauthenticated", serve.OutcomeDenied},
@@ -39,7 +39,7 @@ var errorClasses = []errorClass{
 	{[]string{errInDoubt.Error()}, "unavailable", serve.OutcomeFailed},
 	{[]string{"TRYAGAIN", "the quota", "the limit", "max number of clients"}, "limited", serve.OutcomeLimited},
 	{[]string{"LOADING"}, "unavailable", serve.OutcomeFailed},
-	{[]string{"another protocol", "the key has expired", "being revoked"}, "conflict", serve.OutcomeRefused},
+	{[]string{"another protocol", "the key has expired", "being revoked"}, "conflict", serve.OutcomeRejected},
 	{[]string{onlyLocks}, "unsupported", serve.OutcomeInvalid},
 	{[]string{""}, "invalid", serve.OutcomeInvalid},
 }
@@ -110,8 +110,8 @@ func (c *conn) logError(e errorReply, calls []call) {
 	if c.login != nil {
 		principal = c.principal()
 	}
-	c.server.logger.Warn("refused a Redis command", "command", command, "reason", e.reason, "principal", principal,
-		"remote", c.socket.RemoteAddr().String(), "refused", count)
+	c.server.logger.Warn("rejected a Redis command", "command", command, "reason", e.reason, "principal", principal,
+		"remote", c.socket.RemoteAddr().String(), "rejected", count)
 }
 
 // errorLog limits the lines about each reason, so that a flood of one does not hide another.

@@ -21,7 +21,7 @@ func TestCommandsCountOnceWithTheirOutcome(t *testing.T) {
 		assert.Equal(t, want{"redis ok": 2, "redis invalid": 1, "error invalid": 1}, counts("a", "GET k", "SET k v what", "GET k"))
 		assert.Equal(t, want{"redis ok": 2, "redis invalid": 1, "error invalid": 1}, counts("a", "MULTI", "SET k v what", "EXEC"))
 		assert.Equal(t, want{"redis invalid": 2, "error unknown_command": 2}, counts("a", "HSET k f v", `EVAL "redis.call('hset')" 0`))
-		assert.Equal(t, want{"redis refused": 1}, counts("a", "EVALSHA "+strings.Repeat("0", 40)+" 0"))
+		assert.Equal(t, want{"redis rejected": 1}, counts("a", "EVALSHA "+strings.Repeat("0", 40)+" 0"))
 		assert.Equal(t, want{"redis denied": 1, "error forbidden": 1}, counts("reader", "SET other v"))
 		assert.Equal(t, want{"redis denied": 2, "error unauthenticated": 2, "redis login": 1}, counts("", "AUTH wrong", "GET k"))
 		b.Isolate(node)
@@ -39,8 +39,8 @@ func TestErrorsAreLoggedWithALimitAndWithoutValues(t *testing.T) {
 		c.pipeline("GET k", `EVAL "return {err=ARGV[1]}" 0 hidden`)
 		clock.Sleep(errorLogPause)
 		c.do("hidden_4711")
-		assert.Regexp(t, `^.* command=HSET reason=unknown_command principal=a .* refused=1\n`+
-			`.* command=EVAL reason=invalid .*\n.* command="" reason=unknown_command .* refused=50\n$`, log.String())
+		assert.Regexp(t, `^.* command=HSET reason=unknown_command principal=a .* rejected=1\n`+
+			`.* command=EVAL reason=invalid .*\n.* command="" reason=unknown_command .* rejected=50\n$`, log.String())
 		assert.NotContains(t, log.String(), "hidden")
 	})
 }

@@ -45,11 +45,11 @@ func (s *Server) endConnections() {
 	}
 }
 
-// inOutage reports whether the connection must refuse all further commands. That never changes back, or the connection would
-// execute the rest of a transaction whose MULTI it has refused.
+// inOutage reports whether the connection must reject all further commands. That never changes back, or the connection would
+// execute the rest of a transaction whose MULTI it has rejected.
 func (c *conn) inOutage() bool {
-	if !c.refusing && c.server.outage.Load() && c.server.node.Ready() != nil {
-		c.refusing = true
+	if !c.rejecting && c.server.outage.Load() && c.server.node.Ready() != nil {
+		c.rejecting = true
 	}
-	return c.refusing
+	return c.rejecting
 }

@@ -31,31 +31,31 @@ func (c *conn) acquire(alone bool, deadline time.Time) (*lockstepv1.NodeFrame, e
 	if alone && c.polling.path == path && !c.polling.multiplexed {
 		return c.poll(f, deadline)
 	}
-	answer, err := c.ask(f, true /* changes */, deadline)
-	if err == nil && !answer.GetKeys().GetChanged() {
+	response, err := c.ask(f, true /* changes */, deadline)
+	if err == nil && !response.GetKeys().GetChanged() {
 		c.polling.path = path
 	}
-	return answer, err
+	return response, err
 }
 
 // poll sends an attempt that the leader may queue, and watches the connection meanwhile.
 func (c *conn) poll(f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
 	f.GetChangeKeys().Polls = true
 	c.ahead.start()
-	answer, err := c.ask(f, true /* changes */, deadline)
+	response, err := c.ask(f, true /* changes */, deadline)
 	switch c.ahead.status() {
 	case readPending: // the client is waiting for the reply
 	case readData:
 		c.polling.multiplexed = true
 	case readFailed:
 		disconnected := !c.interrupted.Load() // otherwise the client still gets its reply
-		keys := answer.GetKeys()
+		keys := response.GetKeys()
 		acquired := keys.GetChanged() && keys.GetKeys()[0].GetCreated()
 		if disconnected && acquired {
 			return nil, c.undoAcquire(stateOf(keys.GetKeys()[0]), deadline)
 		}
 	}
-	return answer, err
+	return response, err
 }
 
 // undoAcquire deletes the key that a disconnected client has just acquired. The deletion is conditional on the token, so it cannot

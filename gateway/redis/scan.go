@@ -183,6 +183,6 @@ func (c *conn) eachPath(pattern glob, visit func(path string)) error {
 
 func (c *conn) listLocks(m *lockstepv1.ListLocks) (*lockstepv1.LockList, error) {
 	f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
-	answer, err := c.ask(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
-	return answer.GetLockList(), err
+	response, err := c.ask(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
+	return response.GetLockList(), err
 }

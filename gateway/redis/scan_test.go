@@ -37,7 +37,7 @@ func TestScanFindsEachKeyOnceAtChangingNodes(t *testing.T) {
 func TestListingsShowOnlyWhatThePrincipalMayRead(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.dial("a", "n1").do("MSET shown v hidden v")
-		b.allow(`rules {principal: "narrow" path: "/redis/0/shown" rights: 1}`, "" /* change */)
+		b.allow(`rules {principal: "narrow" path: "/redis/0/shown" permissions: 1}`, "" /* change */)
 		c := b.dial("narrow", b.Followers()[0])
 		c.terse = true
 		require.Equal(t, []string{`["shown"]`, `["0" ["shown"]]`, ":1", "+OK", "-NOPERM"},

@@ -68,8 +68,8 @@ func (c *conn) findScript(name string) (*lua.Script, error) {
 
 func (c *conn) shareScript(m *lockstepv1.ShareScript) (text []byte, err error) {
 	f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ShareScript{ShareScript: m}}
-	answer, err := c.ask(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
-	return answer.GetScript().GetText(), err
+	response, err := c.ask(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
+	return response.GetScript().GetText(), err
 }
 
 // script is SCRIPT LOAD, EXISTS, FLUSH and KILL.

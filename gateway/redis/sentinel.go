@@ -16,13 +16,13 @@ const masterName = "mymaster"
 
 // sentinel is SENTINEL, with the subcommands that clients use for discovery.
 func (c *conn) sentinel(args []string) {
-	if err := c.answerAsSentinel(args); err != nil {
+	if err := c.respondAsSentinel(args); err != nil {
 		c.out.reply(failure(err))
 	}
 }
 
-// answerAsSentinel writes a reply, or returns an error.
-func (c *conn) answerAsSentinel(args []string) error {
+// respondAsSentinel writes a reply, or returns an error.
+func (c *conn) respondAsSentinel(args []string) error {
 	cfg := &c.server.cfg
 	subcommand := option(args[1], "get-master-addr-by-name", "master", "masters", "sentinels", "replicas", "slaves")
 	switch {
@@ -59,7 +59,7 @@ func (c *conn) checkServing() error {
 	if _, limited := errors.AsType[*limitError](err); !limited && !errors.Is(err, errNoPerm) {
 		return err
 	}
-	// The refusal concerns the principal, and every other node would refuse, too.
+	// The rejection concerns the principal, and every other node would reject, too.
 	if c.server.node.Ready() != nil {
 		return errOutage
 	}
@@ -86,5 +86,5 @@ func describeInstance(name, address, flags string) []reply {
 	return bulks("name", name, "ip", host, "port", port, "flags", flags)
 }
 
-// role is ROLE, with which clients verify the answer of a Sentinel.
+// role is ROLE, with which clients verify the response of a Sentinel.
 func (*conn) role([]string) (reply, error) { return array(bulk("master"), integer(0), array()), nil }

@@ -35,7 +35,7 @@ func TestOnlyANodeThatCanServeNamesItself(t *testing.T) {
 	}
 }
 
-func TestDiscoveryNeedsALoginButNeitherRightsNorQuota(t *testing.T) {
+func TestDiscoveryNeedsALoginButNeitherPermissionsNorQuota(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.allow(`quotas {principal: "a" requests: 10}`, "" /* change */)
 		b.dial("a", "n1").pipeline(numbered(64, "GET k#")...)

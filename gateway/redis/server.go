@@ -31,7 +31,7 @@ type Node interface {
 }
 
 // Conn is a connection after its TLS handshake, if it has one. It bounds the time of a write, and the time until MarkAuthenticated.
-// *secure.GatewayConn implements it.
+// *authn.GatewayConn implements it.
 type Conn interface {
 	net.Conn
 	// CertificatePeer returns the identity in the client's certificate, or an error from package certs.

@@ -9,7 +9,7 @@ import (
 )
 
 // Sentinel clients subscribe to events, and some fail if they cannot. No message ever follows: a node names only itself, and closes its
-// connections when it cannot serve. All other channels are refused, because their subscribers would wait forever.
+// connections when it cannot serve. All other channels are rejected, because their subscribers would wait forever.
 
 // sentinelChannel matches the names and patterns of those events. Their number bounds the subscriptions of a connection.
 var sentinelChannel = regexp.MustCompile(`^(|[-+]|\[-\+\])(switch-master|[so]down|sentinel|reboot|(slave|replica)(-reconf-done)?)$`)

@@ -51,7 +51,7 @@ const (
 type txn struct {
 	conn  *conn
 	phase phase
-	// known holds the states in the leader's last answer. They were all true at the log time now.
+	// known holds the states in the leader's last response. They were all true at the log time now.
 	known []key
 	now   int64
 	// wall is the wall-clock time that all runs see. It is zero until a command needs it.

@@ -75,13 +75,13 @@ func TestLockCommandsNeedNoShare(t *testing.T) {
 
 func TestWorkThatNoRequestPaysForWaitsForTheShare(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
-		b.allow(`rules {principal: "endless" path: "/elsewhere" rights: 1}`, "") // without any right, it would be refused
+		b.allow(`rules {principal: "endless" path: "/elsewhere" permissions: 1}`, "") // without any permission, it would be rejected
 		for principal, bytes := range map[string]string{
-			"pings":   encode(numbered(1000, "PING")...),
-			"refused": encode(numbered(10, "EVAL `for i = 1, 1000 do end redis.call('get', 'k')` 0")...),
-			"inline":  strings.Repeat(strings.Repeat(" ", 200)+"\n", 3),
-			"memory":  encode("EVAL `local s = ('x'):rep(9e4)` 0"),
-			"endless": "*1\r\n$100000\r\n" + strings.Repeat("x", 100_000) + "\r\n",
+			"pings":    encode(numbered(1000, "PING")...),
+			"rejected": encode(numbered(10, "EVAL `for i = 1, 1000 do end redis.call('get', 'k')` 0")...),
+			"inline":   strings.Repeat(strings.Repeat(" ", 200)+"\n", 3),
+			"memory":   encode("EVAL `local s = ('x'):rep(9e4)` 0"),
+			"endless":  "*1\r\n$100000\r\n" + strings.Repeat("x", 100_000) + "\r\n",
 		} {
 			b.exhaust(principal)
 			c := b.dial(principal, "n1")

@@ -27,10 +27,10 @@ type pemFile struct {
 }
 
 func (f *Found) files(p *PEM) []pemFile {
-	return []pemFile{{"authority", &f.CA, &p.CA}, {"certificate", &f.Cert, &p.Cert}, {"key", &f.Key, &p.Key}}
+	return []pemFile{{"CA", &f.CA, &p.CA}, {"certificate", &f.Cert, &p.Cert}, {"key", &f.Key, &p.Key}}
 }
 
-// hideText moves PEM text out of the names of files. It refuses text in other encodings.
+// hideText moves PEM text out of the names of files. It rejects text in other encodings.
 func (f *Found) hideText() error {
 	for _, file := range f.files(&f.text) {
 		given := file.name.Value

@@ -175,7 +175,7 @@ func (r *reader) endpoints(key string, value *yaml.Node) []string {
 	return endpoints
 }
 
-// CheckAddress refuses the address of a node if it is not host:port.
+// CheckAddress rejects the address of a node if it is not host:port.
 func CheckAddress(address string) error {
 	if strings.Contains(address, "@") { // it may have a password
 		return errors.New("an address has credentials: use host:port, such as 10.0.0.1:7411")

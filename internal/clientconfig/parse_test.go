@@ -44,7 +44,7 @@ func TestParse(t *testing.T) {
 }
 
 // Each bad file says which key, in which line, and what to do.
-func TestRefusesBadFiles(t *testing.T) {
+func TestRejectsBadFiles(t *testing.T) {
 	cluster := func(options string) string { return "clusters:\n  a:\n" + options }
 	const files = "    ca: x\n    cert: x\n    key: x\n"
 	for _, c := range []struct{ name, file, want string }{

@@ -19,9 +19,9 @@ type Observer interface {
 	// Request is called when a request is about to be sent. If sending fails, Request is called
 	// again with the same attempt.
 	Request(s Sending)
-	// Answer is called when an answer has arrived, before the client processes it. Answers that
+	// Response is called when a response has arrived, before the client processes it. Answers that
 	// nobody waits for any more are not reported.
-	Answer(s Sending, f *lockstepv1.NodeFrame)
+	Response(s Sending, f *lockstepv1.NodeFrame)
 	// Acknowledged is called when the service has acknowledged something that keeps a session
 	// alive.
 	Acknowledged(a Acknowledgement)

@@ -26,7 +26,7 @@ func TestWriteReplacesWholeFiles(t *testing.T) {
 	assert.Len(t, left, 1, "no temporary file stays")
 }
 
-func TestRefusesLargeFiles(t *testing.T) {
+func TestRejectsLargeFiles(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f.yaml")
 	require.NoError(t, os.WriteFile(name, bytes.Repeat([]byte("#"), maxFile), 0o600))
 	_, err := Read(name)

@@ -12,10 +12,10 @@ import (
 // expiryWarning is how long before a certificate expires the warnings begin.
 const expiryWarning = 30 * 24 * time.Hour
 
-// Expiries returns warnings for the certificates of nodes and authorities that have expired or will do so soon.
+// Expiries returns warnings for the certificates of nodes and CAs that have expired or will do so soon.
 func Expiries(c *lockstepv1.Cluster, now time.Time) []Warning {
 	const remedy = "renew it: see `lockstepd certs --help`"
-	var nodes, authorities []Warning
+	var nodes, cas []Warning
 	for _, n := range c.GetNodes() {
 		own := n.GetStatus().GetCertificates()
 		if own == nil {
@@ -24,16 +24,16 @@ func Expiries(c *lockstepv1.Cluster, now time.Time) []Warning {
 		for _, what := range Expiry("the certificate of node "+nameOf(n), time.Unix(own.GetNotAfterS(), 0).UTC(), now) {
 			nodes = append(nodes, Warning{what, remedy})
 		}
-		for _, a := range own.GetAuthorities() {
+		for _, a := range own.GetCas() {
 			name := fmt.Sprintf("the certificate authority %q (%s)", a.GetName(), a.GetId())
 			for _, what := range Expiry(name, time.Unix(a.GetNotAfterS(), 0).UTC(), now) {
-				if w := (Warning{what + ", along with all certificates that it issued", remedy}); !slices.Contains(authorities, w) {
-					authorities = append(authorities, w)
+				if w := (Warning{what + ", along with all certificates that it issued", remedy}); !slices.Contains(cas, w) {
+					cas = append(cas, w)
 				}
 			}
 		}
 	}
-	return append(nodes, authorities...)
+	return append(nodes, cas...)
 }
 
 // Expiry returns a warning if something expires soon or has expired.

@@ -72,23 +72,23 @@ func nameOf(n *lockstepv1.Cluster_Node) string { return n.GetMember().GetNode() 
 
 // Outage says in sentences why a cluster has no leader, and what to do.
 func Outage(c *lockstepv1.Cluster) (what, remedy string) {
-	answering, voters, formed, waits := 0, 0, false, false
+	responding, voters, formed, waits := 0, 0, false, false
 	for _, n := range c.GetNodes() {
 		formed = formed || n.GetStatus().GetClusterId() != ""
 		waits = waits || n.GetStatus().GetWaits() != ""
 		if n.GetMember().GetVoter() {
 			voters++
 			if n.GetStatus() != nil {
-				answering++
+				responding++
 			}
 		}
 	}
-	count := fmt.Sprintf("%d of %d", answering, voters)
+	count := fmt.Sprintf("%d of %d", responding, voters)
 	switch {
 	case !formed:
 		return "Cluster " + c.GetName() + " has not been formed yet: " + count + " nodes answer.",
 			"Start all of its members, and let them reach each other."
-	case 2*answering <= voters:
+	case 2*responding <= voters:
 		return "No quorum: " + count + " voters answer, and none of them is the leader. Locks can be neither taken nor released, " +
 				"and holders lose theirs when their validity ends.",
 			"Start a majority of the nodes, each with its own disk, or let them reach each other again."

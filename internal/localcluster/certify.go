@@ -22,23 +22,23 @@ const Principal = "operator"
 // renewBefore is how long before a certificate expires the next start renews it.
 const renewBefore = 60 * 24 * time.Hour
 
-// certify issues the certificates that are missing: the authority's, one for each node, and one for
+// certify issues the certificates that are missing: the CA's, one for each node, and one for
 // clients. It renews those that expire soon.
 func (l Layout) certify(p *Plan) error {
 	now := system.Clocks().Wall()
 	if missing(filepath.Join(l.PKI(), pki.CAFile)) {
-		if err := pki.Init(l.PKI(), p.Cluster, certs.Validity{Now: now, For: pki.AuthorityValidity}); err != nil {
+		if err := pki.Init(l.PKI(), p.Cluster, certs.Validity{Now: now, For: pki.CAValidity}); err != nil {
 			return fmt.Errorf("create the certificate authority: %w", err)
 		}
 	}
-	authority, err := pki.Authority(l.PKI())
+	ca, err := pki.CA(l.PKI())
 	if err != nil {
 		return err
 	}
 	leaf := certs.Validity{Now: now, For: pki.LeafValidity}
 	for _, m := range p.Members {
 		if file := filepath.Join(l.NodeDir(m.Node), pki.NodeFile); !missing(file) {
-			if err := renew(authority, file, leaf); err != nil {
+			if err := renew(ca, file, leaf); err != nil {
 				return err
 			}
 			continue
@@ -47,14 +47,14 @@ func (l Layout) certify(p *Plan) error {
 		if err != nil {
 			return err
 		}
-		if err := pki.IssueNode(authority, l.NodeDir(m.Node), m.Node, []string{host, "localhost"}, leaf); err != nil {
+		if err := pki.IssueNode(ca, l.NodeDir(m.Node), m.Node, []string{host, "localhost"}, leaf); err != nil {
 			return fmt.Errorf("issue the certificate of %s: %w", m.Node, err)
 		}
 	}
 	if file := filepath.Join(l.ClientDir(), pki.ClientFile); !missing(file) {
-		return renew(authority, file, leaf)
+		return renew(ca, file, leaf)
 	}
-	if err := pki.IssueClient(authority, l.ClientDir(), Principal, leaf); err != nil {
+	if err := pki.IssueClient(ca, l.ClientDir(), Principal, leaf); err != nil {
 		return fmt.Errorf("issue the certificate for clients: %w", err)
 	}
 	return nil
@@ -86,11 +86,11 @@ func (l Layout) Network(from string, via transport.Name) (*quictcp.Network, erro
 }
 
 // renew renews the certificate in a file if it expires soon.
-func renew(authority *certs.Authority, file string, validity certs.Validity) error {
+func renew(ca *certs.CA, file string, validity certs.Validity) error {
 	dir := filepath.Dir(file)
 	old, err := pki.Certificate(file)
 	if err == nil && old.NotAfter.Before(validity.Now.Add(renewBefore)) {
-		_, err = pki.Renew(authority, dir, validity)
+		_, err = pki.Renew(ca, dir, validity)
 	}
 	if err != nil {
 		return fmt.Errorf("renew the certificates in %s: %w", dir, err)

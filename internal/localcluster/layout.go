@@ -44,15 +44,15 @@ type Layout struct {
 	Root string
 	// Name is the name of a new cluster, and the beginning of the names of its nodes. If it is empty, they are Cluster, and n1, n2 and so on.
 	Name string
-	// Authority is the PKI of another cluster, or empty if this one has its own.
-	Authority string
+	// CA is the PKI of another cluster, or empty if this one has its own.
+	CA string
 }
 
 func (l Layout) planFile() string { return filepath.Join(l.Root, "dev.json") }
 func (l Layout) lockFile() string { return filepath.Join(l.Root, "dev.lock") }
 
 // PKI returns the directory of the certificate authority.
-func (l Layout) PKI() string { return cmp.Or(l.Authority, filepath.Join(l.Root, "pki")) }
+func (l Layout) PKI() string { return cmp.Or(l.CA, filepath.Join(l.Root, "pki")) }
 
 // NodeDir returns the directory of one node.
 func (l Layout) NodeDir(node string) string { return filepath.Join(l.Root, node) }

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRefusesAnotherSize(t *testing.T) {
+func TestRejectsAnotherSize(t *testing.T) {
 	dir := t.TempDir()
 	_, err := Layout{Root: dir}.Prepare(1, DefaultPorts())
 	require.NoError(t, err)
@@ -24,7 +24,7 @@ func TestRefusesAnotherSize(t *testing.T) {
 	require.ErrorIs(t, err, ErrPlan)
 }
 
-func TestRefusesAPortThatSomebodyTook(t *testing.T) {
+func TestRejectsAPortThatSomebodyTook(t *testing.T) {
 	dir := t.TempDir()
 	plan, err := Layout{Root: dir}.Prepare(1, DefaultPorts())
 	require.NoError(t, err)
@@ -59,7 +59,7 @@ func TestNodesNeedTheirPortForTCPToo(t *testing.T) {
 	require.ErrorIs(t, plan.taken(), ErrBusy)
 }
 
-func TestRefusesAForeignPlan(t *testing.T) {
+func TestRejectsAForeignPlan(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "dev.json"), []byte(`{"version": 99}`), 0o600))
 	_, err := Layout{Root: dir}.Plan()

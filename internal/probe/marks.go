@@ -10,14 +10,14 @@ const (
 	EngineWokeSeveral
 	EnginePassedOverALateWaiter
 	EnginePassedOverADeadWaiter
-	EngineHoldEndedInJeopardy
+	EngineHoldExpiredInJeopardy
 	EngineReopenedForWaiters
 	EngineMetItsOwnOverdueGrant
 	EngineGrantedBesideALockDelay
 	EngineCancelledBeforeItCame
 	EngineCameAfterItsCancellation
 	EngineCancelledTooLate
-	EngineRefusedWhatWasAcknowledged
+	EngineRejectedWhatWasAcknowledged
 	EngineAnsweredAgain
 	EngineRecoveredFromJeopardy
 	EngineOpenedAgain
@@ -31,10 +31,10 @@ const (
 	EngineConvertedAfterAWait
 	EngineConversionMadeRoom
 	EngineConversionLostItsGrant
-	EngineRefusedASecondUpgrade
+	EngineRejectedASecondUpgrade
 	EngineNamedAnEarlierToken
-	EngineRefusedAnOldVersion
-	EngineRefusedAWriteOfThePast
+	EngineRejectedAnOldVersion
+	EngineRejectedAWriteOfThePast
 	EngineValueWentWithItsGrant
 	EngineBrokeADeadlock
 	EngineLetAnElderGoFirst
@@ -48,10 +48,10 @@ const (
 	EngineSawTheRevocationTooLate
 	EngineClearedWhatWasLeftBehind
 	EngineLeftAGrantBehind
-	EngineRefusedOtherPermits
-	EngineRefusedOutOfOrder
+	EngineRejectedOtherPermits
+	EngineRejectedOutOfOrder
 	EngineKeptHierarchy
-	EngineRefusedALateDecision
+	EngineRejectedALateDecision
 	EngineLockDelayAbove
 
 	ExpiryHeardOfTheExpiring
@@ -60,8 +60,8 @@ const (
 	LeaseForgaveItsOwnStall
 	DetectorStartedAnElection
 	LeadershipNeverBegan
-	LeadershipExpiryRefused
-	LeadershipTickRefused
+	LeadershipExpiryRejected
+	LeadershipTickRejected
 	LeadershipSilentDuringARound
 	ConfirmAsked
 	ConfirmServedByACommit
@@ -138,11 +138,11 @@ const (
 	ClientYielded
 	ClientYieldedTooSlowly
 	ClientAcquiredWhatItLetsGo
-	ClientAnswerBehindACancellation
+	ClientResponseBehindACancellation
 	ClientGrantBehindATimeout
 	ClientFoundARevocation
 	ClientRevokedWhileItConverts
-	FenceRefusedThePast
+	FenceRejectedThePast
 
 	DiskSegmentEndedLate
 	DiskSegmentWithoutIndex
@@ -158,7 +158,7 @@ const (
 	RaftPipelineRested
 	RaftCandidateUnknown
 	RaftAbstained
-	RaftRefusedInATransfer
+	RaftRejectedInATransfer
 	RaftOutcomeUnknown
 	RaftStoreFailed
 	RaftStoreStalled
@@ -182,56 +182,56 @@ const (
 )
 
 var markNames = [lastMark]string{
-	EngineReentered:                  "engine: an owner acquired a lock that it already held",
-	EngineFiredAllItMay:              "engine: an entry fired as many deadlines as it may",
-	EngineFreedInPortions:            "engine: an ended session had more grants and waiters than one entry may free",
-	EngineDiedWaiting:                "engine: a session ended while one of its requests was waiting",
-	EngineWokeSeveral:                "engine: one change unblocked several waiters",
-	EnginePassedOverALateWaiter:      "engine: a waiter was not granted because its deadline had passed",
-	EnginePassedOverADeadWaiter:      "engine: a waiter was not granted because its session had ended",
-	EngineHoldEndedInJeopardy:        "engine: a hold ended while its session was in jeopardy",
-	EngineReopenedForWaiters:         "engine: a lock delay ended on a lock with waiters",
-	EngineMetItsOwnOverdueGrant:      "engine: an owner acquired a lock on which its own overdue grant had not ended yet",
-	EngineGrantedBesideALockDelay:    "engine: a lock was granted during a compatible lock delay",
-	EngineCancelledBeforeItCame:      "engine: a cancellation arrived before its request",
-	EngineCameAfterItsCancellation:   "engine: a request arrived after its cancellation and was not executed",
-	EngineCancelledTooLate:           "engine: a cancellation arrived after its request had been granted",
-	EngineRefusedWhatWasAcknowledged: "engine: a request arrived after its client had acknowledged the answer",
-	EngineAnsweredAgain:              "engine: a retried request got the answer that was kept for it",
-	EngineRecoveredFromJeopardy:      "engine: a session recovered from jeopardy",
-	EngineOpenedAgain:                "engine: a client retried the opening of a session",
-	EngineReachedALimit:              "engine: a request was refused because it would exceed a limit",
-	EngineTimeStoodStill:             "engine: the time stamp of an entry was earlier than log time",
-	EngineClaimedALease:              "engine: a caller came back for a lease that was granted after a wait",
-	EngineAbandonedALease:            "engine: a lease ended because its caller had stopped asking",
-	EngineRepeatedKeys:               "engine: a request for keys was repeated",
-	EngineFoundOtherKeys:             "engine: a request for keys reached the log, and could not make its changes",
-	EngineAnsweredFromAReceipt:       "engine: a request for a lease was repeated after its end",
-	EngineConvertedAfterAWait:        "engine: a conversion was granted after a wait",
-	EngineConversionMadeRoom:         "engine: a conversion unblocked other requests",
-	EngineConversionLostItsGrant:     "engine: a waiting conversion ended because its grant ended or was revoked",
-	EngineRefusedASecondUpgrade:      "engine: a second upgrade was refused because the two would wait for each other",
-	EngineNamedAnEarlierToken:        "engine: a request named a token that its grant had before a conversion",
-	EngineRefusedAnOldVersion:        "engine: a write was refused because the value had a newer version",
-	EngineRefusedAWriteOfThePast:     "engine: a write of a value was refused because the grant that it named had ended",
-	EngineValueWentWithItsGrant:      "engine: a value was cleared because the grant that it belonged to ended",
-	EngineBrokeADeadlock:             "engine: a request was refused to break a deadlock",
-	EngineLetAnElderGoFirst:          "engine: wait-die refused a request that would wait for an older owner",
-	EngineHadItsPlaceAlready:         "engine: an owner skipped the queue because it already had the requested rights",
-	EngineGrantedSeveralAtOnce:       "engine: a request was granted several locks at once",
-	EngineCancelledSeveralTooLate:    "engine: a cancellation arrived after its request had been granted several locks",
-	EngineQueuedAnew:                 "engine: a change of rules requeued a waiter",
-	EngineRevokedAgain:               "engine: a revocation named a grant that was already being revoked",
-	EngineWoundedAHolder:             "engine: wound-wait revoked the grant of a younger owner",
-	EngineWoundedAWaiter:             "engine: wound-wait ended the wait of a younger owner",
-	EngineSawTheRevocationTooLate:    "engine: a client answered a revocation after the grant had ended",
-	EngineClearedWhatWasLeftBehind:   "engine: an operator revoked a persistent grant that had no session",
-	EngineLeftAGrantBehind:           "engine: a persistent grant outlived its session",
-	EngineRefusedOtherPermits:        "engine: a request was refused because it named a different number of permits than the lock has",
-	EngineRefusedOutOfOrder:          "engine: a request was refused because its owner already held a later lock in the order",
-	EngineKeptHierarchy:              "engine: a change of hierarchy was refused because the namespace had locks in use",
-	EngineRefusedALateDecision:       "engine: a decision from an earlier term was refused",
-	EngineLockDelayAbove:             "engine: a lock delay on an ancestor blocked a request",
+	EngineReentered:                   "engine: an owner acquired a lock that it already held",
+	EngineFiredAllItMay:               "engine: an entry fired as many deadlines as it may",
+	EngineFreedInPortions:             "engine: an ended session had more grants and waiters than one entry may free",
+	EngineDiedWaiting:                 "engine: a session ended while one of its requests was waiting",
+	EngineWokeSeveral:                 "engine: one change unblocked several waiters",
+	EnginePassedOverALateWaiter:       "engine: a waiter was not granted because its deadline had passed",
+	EnginePassedOverADeadWaiter:       "engine: a waiter was not granted because its session had ended",
+	EngineHoldExpiredInJeopardy:       "engine: a hold ended while its session was in jeopardy",
+	EngineReopenedForWaiters:          "engine: a lock delay ended on a lock with waiters",
+	EngineMetItsOwnOverdueGrant:       "engine: an owner acquired a lock on which its own overdue grant had not ended yet",
+	EngineGrantedBesideALockDelay:     "engine: a lock was granted during a compatible lock delay",
+	EngineCancelledBeforeItCame:       "engine: a cancellation arrived before its request",
+	EngineCameAfterItsCancellation:    "engine: a request arrived after its cancellation and was not executed",
+	EngineCancelledTooLate:            "engine: a cancellation arrived after its request had been granted",
+	EngineRejectedWhatWasAcknowledged: "engine: a request arrived after its client had acknowledged the answer",
+	EngineAnsweredAgain:               "engine: a retried request got the answer that was kept for it",
+	EngineRecoveredFromJeopardy:       "engine: a session recovered from jeopardy",
+	EngineOpenedAgain:                 "engine: a client retried the opening of a session",
+	EngineReachedALimit:               "engine: a request was rejected because it would exceed a limit",
+	EngineTimeStoodStill:              "engine: the time stamp of an entry was earlier than log time",
+	EngineClaimedALease:               "engine: a caller came back for a lease that was granted after a wait",
+	EngineAbandonedALease:             "engine: a lease ended because its caller had stopped asking",
+	EngineRepeatedKeys:                "engine: a request for keys was repeated",
+	EngineFoundOtherKeys:              "engine: a request for keys reached the log, and could not make its changes",
+	EngineAnsweredFromAReceipt:        "engine: a request for a lease was repeated after its end",
+	EngineConvertedAfterAWait:         "engine: a conversion was granted after a wait",
+	EngineConversionMadeRoom:          "engine: a conversion unblocked other requests",
+	EngineConversionLostItsGrant:      "engine: a waiting conversion ended because its grant ended or was revoked",
+	EngineRejectedASecondUpgrade:      "engine: a second upgrade was rejected because the two would wait for each other",
+	EngineNamedAnEarlierToken:         "engine: a request named a token that its grant had before a conversion",
+	EngineRejectedAnOldVersion:        "engine: a write was rejected because the value had a newer version",
+	EngineRejectedAWriteOfThePast:     "engine: a write of a value was rejected because the grant that it named had ended",
+	EngineValueWentWithItsGrant:       "engine: a value was cleared because the grant that it belonged to ended",
+	EngineBrokeADeadlock:              "engine: a request was refused to break a deadlock",
+	EngineLetAnElderGoFirst:           "engine: wait-die rejected a request that would wait for an older owner",
+	EngineHadItsPlaceAlready:          "engine: an owner skipped the queue because it already had the requested permissions",
+	EngineGrantedSeveralAtOnce:        "engine: a request was granted several locks at once",
+	EngineCancelledSeveralTooLate:     "engine: a cancellation arrived after its request had been granted several locks",
+	EngineQueuedAnew:                  "engine: a change of rules requeued a waiter",
+	EngineRevokedAgain:                "engine: a revocation named a grant that was already being revoked",
+	EngineWoundedAHolder:              "engine: wound-wait revoked the grant of a younger owner",
+	EngineWoundedAWaiter:              "engine: wound-wait ended the wait of a younger owner",
+	EngineSawTheRevocationTooLate:     "engine: a client answered a revocation after the grant had ended",
+	EngineClearedWhatWasLeftBehind:    "engine: an operator revoked a persistent grant that had no session",
+	EngineLeftAGrantBehind:            "engine: a persistent grant outlived its session",
+	EngineRejectedOtherPermits:        "engine: a request was rejected because it named a different number of permits than the lock has",
+	EngineRejectedOutOfOrder:          "engine: a request was rejected because its owner already held a later lock in the order",
+	EngineKeptHierarchy:               "engine: a change of hierarchy was rejected because the namespace had locks in use",
+	EngineRejectedALateDecision:       "engine: a decision from an earlier term was rejected",
+	EngineLockDelayAbove:              "engine: a lock delay on an ancestor blocked a request",
 
 	ExpiryHeardOfTheExpiring:       "expiry: a heartbeat arrived after the expiry of its session had been decided",
 	ExpirySilentAgainBeforeAlive:   "expiry: a leader proposed more silence of a session before an earlier Alive was applied",
@@ -239,8 +239,8 @@ var markNames = [lastMark]string{
 	LeaseForgaveItsOwnStall:        "expiry: a leader that had been stalled extended all deadlines",
 	DetectorStartedAnElection:      "detector: a follower started an election early because the leader no longer answered",
 	LeadershipNeverBegan:           "leadership: the BecomeLeader proposal of an elected node failed",
-	LeadershipExpiryRefused:        "leadership: the proposal of an expiry failed",
-	LeadershipTickRefused:          "leadership: the proposal of a tick failed",
+	LeadershipExpiryRejected:       "leadership: the proposal of an expiry failed",
+	LeadershipTickRejected:         "leadership: the proposal of a tick failed",
 	LeadershipSilentDuringARound:   "leadership: a session was declared silent while its heartbeat waited for a quorum check",
 	ConfirmAsked:                   "quorum: a leader asked the voters for their terms",
 	ConfirmServedByACommit:         "quorum: a commit served requests that were waiting for a quorum check",
@@ -251,18 +251,18 @@ var markNames = [lastMark]string{
 	ProposeMoreThanAnEntryTakes:    "propose: more commands were queued than fit into one entry",
 	ProposeLostInFlight:            "propose: the leadership ended before the outcome of an entry was known",
 	ProposeOverInTheQueue:          "propose: the leadership ended while commands were queued",
-	ProposeQueueFull:               "propose: a command was refused because the queue was full",
+	ProposeQueueFull:               "propose: a command was rejected because the queue was full",
 	ProposeNobodyWaits:             "propose: a queued command was dropped because its caller was gone",
 	ReplicaReplacedAState:          "replica: a snapshot replaced an existing state",
 	ReplicaReadWaited:              "replica: a read waited until the engine had reached its index",
 	ReplicaIgnoredALateStamp:       "replica: the time stamp of an entry was ignored because it came from an earlier term",
 	ServeProvedToBeFresh:           "serve: a node proved that its state was fresh enough for a stale read",
 	ServeHandedOffAKey:             "serve: the release of a key took a poller along",
-	ServeTooStale:                  "serve: a stale read was refused because the state of the node was too old",
+	ServeTooStale:                  "serve: a stale read was rejected because the state of the node was too old",
 	ServeNotBound:                  "serve: a request named a session that was not bound to its connection",
 	ServeBecomingLeader:            "serve: a request reached a node that was becoming leader",
 	ServeRelayEnded:                "serve: a relay to the leader ended",
-	ServeSessionWasGone:            "serve: a client was refused when it tried to bind its session",
+	ServeSessionWasGone:            "serve: a client was rejected when it tried to bind its session",
 	ServeStreamsOfALeadershipEnded: "serve: a node closed the client streams that it had served as leader",
 	ServeMovedASession:             "serve: a session was bound while another stream still had its events",
 	ServeAnsweredUnasked:           "serve: a stream got the answer to a request that it was not waiting for",
@@ -274,14 +274,14 @@ var markNames = [lastMark]string{
 	PeersDialedTheLower:            "peers: a node dialed a node with a lower ID that had not dialed first",
 	PeersBothDialed:                "peers: two nodes dialed each other at the same time",
 	PeersReplacedAConnection:       "peers: a new connection replaced one that was still open",
-	PeersFoundACopy:                "peers: a process was refused because its disk was a copy of the disk of a running node",
+	PeersFoundACopy:                "peers: a process was rejected because its disk was a copy of the disk of a running node",
 	IdentityJoined:                 "identity: a node with a new disk joined a running cluster",
-	IdentityWiped:                  "identity: a member was refused because it returned with another disk",
-	IdentityNonMember:              "identity: a running cluster refused a node that is not a member",
+	IdentityWiped:                  "identity: a member was rejected because it returned with another disk",
+	IdentityNonMember:              "identity: a running cluster rejected a node that is not a member",
 	IdentityForeign:                "identity: nodes of two clusters connected to each other",
 	IdentityRolledBack:             "identity: a node halted because its disk was an old copy",
-	IdentityReplaced:               "identity: a node was refused because another disk had replaced its disk",
-	IdentityExpelled:               "identity: a node was refused because it was removed from the members",
+	IdentityReplaced:               "identity: a node was rejected because another disk had replaced its disk",
+	IdentityExpelled:               "identity: a node was rejected because it was removed from the members",
 	IdentityUnknown:                "identity: a node did not know a member that others had added meanwhile",
 	IdentityLearned:                "identity: a node learned from a majority of the voters that the members had changed meanwhile",
 	PeerCallsLost:                  "peerrpc: a stream broke before a call was answered",
@@ -316,11 +316,11 @@ var markNames = [lastMark]string{
 	ClientYielded:                     "client: an application was given time to release a revoked lock",
 	ClientYieldedTooSlowly:            "client: an application took longer to release a revoked lock than it had asked for",
 	ClientFoundARevocation:            "client: a client learned of a revocation from the state",
-	ClientAnswerBehindACancellation:   "client: the answer to a request arrived after the client had withdrawn it",
+	ClientResponseBehindACancellation: "client: the answer to a request arrived after the client had withdrawn it",
 	ClientGrantBehindATimeout:         "client: a grant arrived after its caller had stopped waiting for the cancellation",
 	ClientRevokedWhileItConverts:      "client: a grant was revoked during its conversion",
 	ClientAcquiredWhatItLetsGo:        "client: an acquire was repeated because an earlier grant of its owner had not ended yet",
-	FenceRefusedThePast:               "client/fence: a guard refused a write with an old token",
+	FenceRejectedThePast:              "client/fence: a guard rejected a write with an old token",
 
 	DiskSegmentEndedLate:         "disk: a node crashed after a segment was full and before this was recorded",
 	DiskSegmentWithoutIndex:      "disk: a node opened a complete segment that has no index",
@@ -336,7 +336,7 @@ var markNames = [lastMark]string{
 	RaftPipelineRested:           "raftwire: a leader stopped repeating a commit index that the follower knows",
 	RaftCandidateUnknown:         "raftwire: a node received a vote request from an unknown voter",
 	RaftAbstained:                "raftwire: a node abstained from an election because its disk may have forgotten votes or entries",
-	RaftRefusedInATransfer:       "raftwire: a proposal was refused during a leadership transfer",
+	RaftRejectedInATransfer:      "raftwire: a proposal was rejected during a leadership transfer",
 	RaftOutcomeUnknown:           "raftwire: a proposal failed and its outcome is unknown",
 	RaftStoreFailed:              "raftwire: a node halted because a store failed",
 	RaftStoreStalled:             "raftwire: a node halted because a store stalled",

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// Lobby holds connections whose peers are not known yet. A full Lobby evicts instead of refusing, so silent peers keep nobody out,
+// Lobby holds connections whose peers are not known yet. A full Lobby evicts instead of rejecting, so silent peers keep nobody out,
 // however many hosts they have. Its zero value is ready. It is not safe for concurrent use.
 type Lobby[K comparable] struct {
 	hosts Tally[K]

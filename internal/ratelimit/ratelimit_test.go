@@ -11,7 +11,7 @@ func TestTokenBucket(t *testing.T) {
 	var b TokenBucket
 	l, now := Limit{PerSecond: 10, Burst: 20}, time.Time{}
 	assert.False(t, b.Allow(l, 21, now))
-	assert.True(t, b.Allow(l, 20, now), "it starts full, and a refusal takes nothing")
+	assert.True(t, b.Allow(l, 20, now), "it starts full, and a rejection takes nothing")
 	assert.Equal(t, 5*time.Second, b.Take(l, 50, now), "a debt may exceed the burst")
 	assert.Equal(t, 4*time.Second, b.Take(l, -10, now), "a refund")
 	for _, after := range []time.Duration{time.Second, 0, time.Second} {

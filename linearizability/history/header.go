@@ -34,7 +34,7 @@ type Header struct {
 	// SettleWithin is the time after PhaseHealed within which everything that can end must have
 	// ended.
 	SettleWithin time.Duration `json:"settle_within_ns,omitzero"`
-	// RequestTimeout is how long clients wait for the answer to a request; 0 means forever, or
+	// RequestTimeout is how long clients wait for the response to a request; 0 means forever, or
 	// unknown.
 	RequestTimeout time.Duration `json:"request_timeout_ns,omitzero"`
 	// Limits are the limits of the partition, which affect answers; zero means the defaults.

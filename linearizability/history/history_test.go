@@ -19,7 +19,7 @@ func samples(t testing.TB) []Event {
 		Call{},
 		Return{},
 		Request{},
-		Answer{},
+		Response{},
 		Valid{},
 		Act{},
 		Session{},
@@ -295,7 +295,7 @@ func (endless) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestWriterRefusesNumbersWithoutAWord(t *testing.T) {
+func TestWriterRejectsNumbersWithoutAWord(t *testing.T) {
 	err := NewWriter(io.Discard).Take(Line{Seq: 1, Event: Phase{Name: 99}})
 	require.ErrorIs(t, err, ErrValue)
 }

@@ -30,7 +30,7 @@ func Compatible(a, b Mode) bool {
 	return true
 }
 
-// Adds reports whether a has rights that b lacks, so that it excludes some mode that b admits. No
+// Adds reports whether a has permissions that b lacks, so that it excludes some mode that b admits. No
 // other mode includes the right of a permit.
 func Adds(a, b Mode) bool {
 	if a == Permit {
@@ -52,7 +52,7 @@ func Intent(m Mode) Mode {
 	return IntentExclusive
 }
 
-// Join returns the weakest mode with the rights of both, or 0 if no such mode exists.
+// Join returns the weakest mode with the permissions of both, or 0 if no such mode exists.
 func Join(a, b Mode) Mode {
 	for m := IntentShared; m <= Permit; m++ { // weaker modes have smaller numbers
 		if !Adds(a, m) && !Adds(b, m) {

@@ -41,11 +41,11 @@ type Call struct {
 	// Token is the token of the grant to release, validate or convert.
 	Token uint64 `json:"token,omitzero,string"`
 	// Data is the value to write; empty clears the value. Checked means that the write requires the
-	// current value to have Version, GoesWithGrant that the value ends with the grant of Token.
-	Data          string `json:"data,omitzero"`
-	Checked       bool   `json:"checked,omitzero"`
-	Version       uint64 `json:"version,omitzero,string"`
-	GoesWithGrant bool   `json:"goes_with_grant,omitzero"`
+	// current value to have Version, Ephemeral that the value ends with the grant of Token.
+	Data      string `json:"data,omitzero"`
+	Checked   bool   `json:"checked,omitzero"`
+	Version   uint64 `json:"version,omitzero,string"`
+	Ephemeral bool   `json:"ephemeral,omitzero"`
 	// Hierarchy, Policy and Scheme are the new rules of a namespace.
 	Hierarchy Switch `json:"hierarchy,omitzero"`
 	Policy    Policy `json:"policy,omitzero"`
@@ -130,7 +130,7 @@ const (
 	// OpConvert: Session, Owner, Path, Mode (the new one), Token (as the caller knows
 	// it), Wait; returns Token, Floor.
 	OpConvert Operation = 13
-	// OpSetValue: Session, Path, Token, Data, Checked, Version, GoesWithGrant; returns
+	// OpSetValue: Session, Path, Token, Data, Checked, Version, Ephemeral; returns
 	// Value.
 	OpSetValue Operation = 29
 	// OpReadValue: Path, Stale, Cached; returns Value.
@@ -199,8 +199,8 @@ type Outcome uint8
 const (
 	// OutcomeOK: it took effect as reported.
 	OutcomeOK Outcome = 1
-	// OutcomeRefused: it certainly had no effect, or none that remains.
-	OutcomeRefused Outcome = 2
+	// OutcomeRejected: it certainly had no effect, or none that remains.
+	OutcomeRejected Outcome = 2
 	// OutcomeUnknown: it may have taken effect, or may still do so.
 	OutcomeUnknown Outcome = 3
 	// OutcomeClosed: the client or the session was closed locally during the operation, and the
@@ -209,5 +209,5 @@ const (
 )
 
 var outcomeNames = names{
-	OutcomeOK: "ok", OutcomeRefused: "refused", OutcomeUnknown: "unknown", OutcomeClosed: "closed",
+	OutcomeOK: "ok", OutcomeRejected: "rejected", OutcomeUnknown: "unknown", OutcomeClosed: "closed",
 }

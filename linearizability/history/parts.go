@@ -33,5 +33,5 @@ func (r Return) Part(i int) Return {
 	return r
 }
 
-// Grants returns the grants in an answer, ordered by path.
+// Grants returns the grants in a response, ordered by path.
 func (r Result) Grants() []Grant { return append([]Grant{r.Grant}, r.And.Items()...) }

@@ -30,7 +30,7 @@ func (r Reply) Failure() string {
 	return r[0][1:]
 }
 
-// Followed is what a Follow stream has had: the event at Position, or the answer to the request with Sequence.
+// Followed is what a Follow stream has had: the event at Position, or the response to the request with Sequence.
 type Followed struct {
 	Position Position `json:"position,omitzero"`
 	Sequence uint64   `json:"sequence,omitzero"`

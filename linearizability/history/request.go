@@ -14,8 +14,8 @@ type Request struct {
 	Command Command `json:"command"`
 }
 
-// Answer records that a client received an answer.
-type Answer struct {
+// Response records that a client received a response.
+type Response struct {
 	Client string `json:"client"`
 	Call   uint64 `json:"call"`
 	// Attempt is the attempt that was answered.

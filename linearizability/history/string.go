@@ -66,7 +66,7 @@ func (r Request) String() string {
 }
 
 // String implements Event.
-func (a Answer) String() string {
+func (a Response) String() string {
 	return fmt.Sprintf("%s answers request %s.%d: %v", cmp.Or(a.Node, "a node"), a.Client, a.Call, a.Result)
 }
 

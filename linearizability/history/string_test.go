@@ -18,14 +18,14 @@ func TestEventsInWords(t *testing.T) {
 		"c1/w1 calls acquire /a (exclusive, session 3, wait 2s)": Call{
 			Worker: "c1/w1", Operation: OpAcquire, Path: "/a", Mode: Exclusive, Session: 3, Wait: 2 * time.Second,
 		},
-		"operation 4 returns refused (ErrHeld)": Return{Op: 4, Outcome: OutcomeRefused, Error: "ErrHeld"},
+		"operation 4 returns rejected (ErrHeld)": Return{Op: 4, Outcome: OutcomeRejected, Error: "ErrHeld"},
 		"c1 sends request c1.2 to n3: acquire /a (exclusive, session 3, owner 1, wait without end) (attempt 1)": Request{
 			Client: "c1", Call: 2, Attempt: 1, Node: "n3", Command: command,
 		},
-		"n3 answers request c1.2: granted /a (exclusive, token 7, floor 5, count 1) (at 6.1)": Answer{
+		"n3 answers request c1.2: granted /a (exclusive, token 7, floor 5, count 1) (at 6.1)": Response{
 			Client: "c1", Call: 2, Node: "n3", Result: granted,
 		},
-		"a node answers request c1.2: refused (held)": Answer{Client: "c1", Call: 2, Result: Result{Kind: ResultRefused, Reason: ReasonHeld}},
+		"a node answers request c1.2: rejected (held)": Response{Client: "c1", Call: 2, Result: Result{Kind: ResultRejected, Reason: ReasonHeld}},
 		"c1 may act for another 1.5s on /a (exclusive, token 7)": Valid{
 			Client: "c1", Path: "/a", Mode: Exclusive, Token: 7, Held: true, For: 1500 * time.Millisecond,
 		},

@@ -14,12 +14,12 @@ type Valid struct {
 	Path    string `json:"path"`
 	Mode    Mode   `json:"mode"`
 	Token   uint64 `json:"token,string"`
-	// Held is the answer. For is how long the grant stays valid from now on, by the client's clock.
+	// Held is the response. For is how long the grant stays valid from now on, by the client's clock.
 	Held bool          `json:"held"`
 	For  time.Duration `json:"for_ns,omitzero"`
-	// Boot is what the client's boot clock showed just before it asked; 0 means unknown. Time may pass until the answer is recorded.
+	// Boot is what the client's boot clock showed just before it asked; 0 means unknown. Time may pass until the response is recorded.
 	Boot time.Duration `json:"boot_ns,omitzero"`
-	// Ended means that this is not an answer: the grant's context has ended, perhaps some time ago.
+	// Ended means that this is not a response: the grant's context has ended, perhaps some time ago.
 	Ended bool `json:"ended,omitzero"`
 }
 

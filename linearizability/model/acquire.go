@@ -7,10 +7,10 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// acquire grants, queues or refuses a request.
+// acquire grants, queues or rejects a request.
 func (s *Service) acquire(x *session, c *history.Command) history.Result {
 	if x.waitOf(c.Owner) != nil {
-		return s.refuse(history.ReasonAlreadyWaiting)
+		return s.reject(history.ReasonAlreadyWaiting)
 	}
 	w := &waiter{
 		session: x, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.Delay,
@@ -26,19 +26,19 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 		switch {
 		case own == nil || own.until != 0 && own.until <= s.now: // what is overdue must end first
 		case len(w.requested) == 1 && own.revocation != 0:
-			return s.refuse(history.ReasonRevoked)
+			return s.reject(history.ReasonRevoked)
 		case len(w.requested) > 1 || own.mode != want.Mode || own.permits != want.Permits || own.of != want.Of:
-			return s.refuse(history.ReasonConversion)
+			return s.reject(history.ReasonConversion)
 		default:
 			return s.reenter(own)
 		}
 	}
 	for _, want := range w.requested {
 		if l := s.locks[want.Path]; l != nil && l.requests() > 0 && l.permits() != want.Of {
-			return s.refuse(history.ReasonPermits)
+			return s.reject(history.ReasonPermits)
 		}
 		if s.rulesOf(want.Path).scheme == history.Ordered && x.holdsBehind(c.Owner, want.Path) {
-			return s.refuse(history.ReasonOrder)
+			return s.reject(history.ReasonOrder)
 		}
 	}
 	w.age = s.ageOf(x, c)
@@ -94,7 +94,7 @@ func (x *session) forgetAge(owner uint64) {
 	x.ages = slices.DeleteFunc(x.ages, func(kept ownerAge) bool { return kept.owner == owner })
 }
 
-// limit refuses one more request if it would exceed a limit or a quota. Otherwise the result is zero.
+// limit rejects one more request if it would exceed a limit or a quota. Otherwise the result is zero.
 func (s *Service) limit(w *waiter, waits bool) history.Result {
 	x := w.session
 	missing, missingIn := 0, map[string]int{}
@@ -155,9 +155,9 @@ func (s *Service) granted(grants ...*grant) history.Result {
 	}
 }
 
-// held refuses a request that does not wait, and names a blocking holder.
+// held rejects a request that does not wait, and names a blocking holder.
 func (s *Service) held(w *waiter) history.Result {
-	r := s.refuse(history.ReasonHeld)
+	r := s.reject(history.ReasonHeld)
 	for _, o := range s.obstacles(w) {
 		if o.grant != nil {
 			r.Grant = o.grant.info()
@@ -172,7 +172,7 @@ func (s *Service) enqueue(w *waiter) history.Result {
 	scheme, x := s.rulesOf(w.requested[0].Path).scheme, w.session
 	if scheme == history.WaitDie && s.blockedByOlder(w) {
 		s.gaveWay(x, w.owner, w.age)
-		r := s.refuse(history.ReasonDied)
+		r := s.reject(history.ReasonDied)
 		r.Age = w.age
 		return r
 	}
@@ -199,10 +199,10 @@ func (s *Service) enqueue(w *waiter) history.Result {
 func (s *Service) decided(w *waiter, links history.List[history.Link]) history.Result {
 	x := w.session
 	i := slices.IndexFunc(x.outcomes, func(o history.WaitOutcome) bool { return o.Waiter == w.id })
-	refused := x.outcomes[i].Reason != 0
+	rejected := x.outcomes[i].Reason != 0
 	x.outcomes = slices.Delete(x.outcomes, i, i+1)
-	if refused {
-		r := s.refuse(history.ReasonDeadlock)
+	if rejected {
+		r := s.reject(history.ReasonDeadlock)
 		r.Age, r.Links = w.age, links
 		if len(x.outers) > 0 {
 			r.Grant = s.held(w).Grant // an outer owner may hold it

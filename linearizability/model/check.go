@@ -21,7 +21,7 @@ func invalid(c *history.Command) bool {
 		return c.Term == 0
 	case history.CommandRaiseClusterVersion:
 		return c.Term == 0 || c.Version == 0
-	case history.CommandSilent:
+	case history.CommandUnresponsive:
 		return c.Term == 0 || c.Session == 0 || c.Observed < 1 || c.Observed > maxTTL
 	case history.CommandAlive, history.CommandExpireSession:
 		return c.Term == 0 || c.Session == 0
@@ -47,7 +47,7 @@ func invalidConvert(c *history.Command) bool {
 
 func invalidValue(c *history.Command) bool {
 	return !validPath(c.Path) || len(c.Data) > maxValueBytes || c.Version != 0 && !c.Checked ||
-		c.GoesWithGrant && (c.Token == 0 || c.Data == "")
+		c.Ephemeral && (c.Token == 0 || c.Data == "")
 }
 
 func invalidRules(c *history.Command) bool {

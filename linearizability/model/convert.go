@@ -7,24 +7,24 @@ import (
 )
 
 // convert changes the mode and the token of the grant that the token names. It does so at once if
-// the new mode adds no rights. Otherwise the conversion waits ahead of all requests for new grants.
+// the new mode adds no permissions. Otherwise the conversion waits ahead of all requests for new grants.
 func (s *Service) convert(x *session, c *history.Command) history.Result {
 	g := s.grantNamed(x, c.Owner, c.Path, c.Token)
 	if g == nil || g.until != 0 && g.until <= s.now {
-		return s.refuse(history.ReasonNotHolder)
+		return s.reject(history.ReasonNotHolder)
 	}
 	if g.revocation != 0 {
-		return s.refuse(history.ReasonRevoked)
+		return s.reject(history.ReasonRevoked)
 	}
 	l := g.lock
 	if x.waitOf(c.Owner) != nil {
-		return s.refuse(history.ReasonAlreadyWaiting)
+		return s.reject(history.ReasonAlreadyWaiting)
 	}
 	if c.Mode == g.mode {
 		return s.granted(g)
 	}
 	if g.mode == history.Permit {
-		return s.refuse(history.ReasonPermits)
+		return s.reject(history.ReasonPermits)
 	}
 	w := &waiter{
 		session: x, owner: c.Owner, sequence: c.Sequence, age: g.age, converts: g,
@@ -44,7 +44,7 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 		if o.converts != nil && o.converts.lock == l &&
 			!history.Compatible(o.requested[0].Mode, g.mode) && !history.Compatible(c.Mode, o.converts.mode) &&
 			!s.yields(obstacle{path: l.path, grant: o.converts}, g.seniority()) {
-			r := s.refuse(history.ReasonUpgradeConflict)
+			r := s.reject(history.ReasonUpgradeConflict)
 			r.Grant = o.converts.info()
 			return r
 		}

@@ -11,7 +11,7 @@ import (
 // copyValues writes or deletes values in the range of another cluster.
 func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 	if !s.table.isConfirmed() || s.outdated(c) {
-		return s.refuse(history.ReasonRoutes)
+		return s.reject(history.ReasonRoutes)
 	}
 	locks, bytes := len(s.locks), s.usageBy(func(string) bool { return true }).Values
 	for _, v := range c.Values.Items() {

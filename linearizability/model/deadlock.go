@@ -8,8 +8,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// breakDeadlock refuses one request if w would wait forever in a cycle. It chooses the youngest
-// request whose refusal frees w from every cycle. It returns the links of the cycle, and whether w
+// breakDeadlock rejects one request if w would wait forever in a cycle. It chooses the youngest
+// request whose rejection frees w from every cycle. It returns the links of the cycle, and whether w
 // still waits.
 func (s *Service) breakDeadlock(w *waiter) (links history.List[history.Link], waits bool) {
 	victim, broken := s.victim(w)
@@ -38,7 +38,7 @@ func (s *Service) forgetDeadlock() {
 	s.deadlocks = slices.Delete(slices.Clone(s.deadlocks), gone, gone+1)
 }
 
-// victim finds the stuck requests whose refusal would leave w in no cycle. It returns the youngest
+// victim finds the stuck requests whose rejection would leave w in no cycle. It returns the youngest
 // of them with a shortest cycle, or nil if w is in no cycle.
 func (s *Service) victim(w *waiter) (victim *waiter, broken history.Deadlock) {
 	if s.keepsNobody(w) {
@@ -98,8 +98,8 @@ func (s *Service) stuck() map[*waiter]bool {
 	return stuck
 }
 
-// inTheWay returns the waiters that block a request, with the tokens of their blocking grants.
-func (s *Service) inTheWay(w *waiter) (next []*waiter, tokens []uint64) {
+// blockers returns the waiters that block a request, with the tokens of their blocking grants.
+func (s *Service) blockers(w *waiter) (next []*waiter, tokens []uint64) {
 	for _, o := range s.obstacles(w) {
 		if o.grant != nil && o.grant.revocation != 0 {
 			continue // its holder has been asked to release it, whatever it waits for
@@ -155,7 +155,7 @@ func (s *Service) cycle(from *waiter, stuck map[*waiter]bool) []link {
 	seen := map[*waiter]bool{}
 	for ; len(ways) > 0 && stuck[from]; ways = ways[1:] {
 		last := len(ways[0]) - 1
-		next, tokens := s.inTheWay(ways[0][last].at)
+		next, tokens := s.blockers(ways[0][last].at)
 		for i, to := range next {
 			if !stuck[to] || seen[to] {
 				continue

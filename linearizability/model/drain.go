@@ -16,13 +16,13 @@ type drain struct {
 	until  time.Duration
 }
 
-// use is a path that a command needs. A drain refuses only new ones.
+// use is a path that a command needs. A drain rejects only new ones.
 type use struct {
 	path  string
 	isNew bool
 }
 
-// misrouted refuses a command whose paths the cluster may not serve now. Otherwise the result is zero. x is nil without a session.
+// misrouted rejects a command whose paths the cluster may not serve now. Otherwise the result is zero. x is nil without a session.
 func (s *Service) misrouted(x *session, c *history.Command) history.Result {
 	if s.table == nil {
 		return history.Result{}
@@ -44,10 +44,10 @@ func (s *Service) misrouted(x *session, c *history.Command) history.Result {
 			uses = append(uses, use{path: c.Path})
 		}
 	}
-	return s.refuseUses(uses...)
+	return s.rejectUses(uses...)
 }
 
-// misroutedLease is misrouted for a new lease. A caller without the right learns nothing of the routes.
+// misroutedLease is misrouted for a new lease. A caller without the permission learns nothing of the routes.
 func (s *Service) misroutedLease(c *history.Command) history.Result {
 	requested := append(c.And.Items(), history.LockRequest{Path: c.Path})
 	if !s.mayWait(&waiter{session: &session{principal: c.Principal}, requested: requested}) {
@@ -56,22 +56,22 @@ func (s *Service) misroutedLease(c *history.Command) history.Result {
 	return s.misrouted(nil, acquireOf(c))
 }
 
-func (s *Service) refuseUses(uses ...use) history.Result {
+func (s *Service) rejectUses(uses ...use) history.Result {
 	t := s.table
 	for i, u := range uses {
 		first := uses[0].path
 		slotted := t.routes.of(namespaceOf(first)).spread || t.routes.of(namespaceOf(u.path)).spread
 		switch owner := t.routes.Find(u.path).Cluster; {
 		case i == 0 && owner != "" && owner != t.cluster:
-			r := s.refuse(history.ReasonMoved)
+			r := s.reject(history.ReasonMoved)
 			r.Cluster = owner
 			return r
 		case !t.confirmed:
 			return s.moving(retryHint)
 		case t.routes.of(u.path).spread:
-			return s.refuse(history.ReasonSpread)
+			return s.reject(history.ReasonSpread)
 		case owner != t.cluster, slotted && (namespaceOf(first) != namespaceOf(u.path) || Slot(first) != Slot(u.path)):
-			return s.refuse(history.ReasonApart)
+			return s.reject(history.ReasonCrossShard)
 		}
 	}
 	if s.drain.number != 0 && slices.ContainsFunc(uses, func(u use) bool { return u.isNew && t.routes.contains(s.drain.of, u.path) }) {
@@ -81,7 +81,7 @@ func (s *Service) refuseUses(uses ...use) history.Result {
 }
 
 func (s *Service) moving(hint time.Duration) history.Result {
-	r := s.refuse(history.ReasonMoving)
+	r := s.reject(history.ReasonMoving)
 	r.Unconfirmed = !s.table.confirmed
 	r.RetryAfter = hint
 	return r
@@ -99,16 +99,16 @@ func (s *Service) mayGive(r history.Range, to string) bool {
 
 // keepDrain begins, prolongs or ends the drain.
 func (s *Service) keepDrain(_ *session, c *history.Command) history.Result {
-	refusal := s.refuse(history.ReasonRoutes)
+	rejection := s.reject(history.ReasonRoutes)
 	switch {
 	case c.Number != 0 && c.Number != s.drain.number, !s.mayGive(c.Range, c.To):
-		return refusal
+		return rejection
 	case s.drain.number == 0:
 		s.lastToken++
 		s.drain = drain{of: c.Range, to: c.To, number: s.lastToken}
 	case s.drain.of != c.Range || s.drain.to != c.To:
-		refusal.RetryAfter = s.drain.until - s.now
-		return refusal
+		rejection.RetryAfter = s.drain.until - s.now
+		return rejection
 	}
 	r := history.Result{Kind: history.ResultDrained, Number: s.drain.number, Position: s.position()}
 	s.drain.until = s.now + c.For
@@ -122,10 +122,10 @@ func (s *Service) lapseDrain() {
 	}
 }
 
-// giveRange routes the drained range to its target. The leader, and not the log, has decided that it is idle.
-func (s *Service) giveRange(x *session, c *history.Command) history.Result {
+// transferRange routes the drained range to its target. The leader, and not the log, has decided that it is idle.
+func (s *Service) transferRange(x *session, c *history.Command) history.Result {
 	if c.Number != s.drain.number {
-		return s.refuse(history.ReasonRoutes)
+		return s.reject(history.ReasonRoutes)
 	}
 	next := s.table.clone()
 	next.routes.put(s.drain.of, Owner{s.drain.to, s.lastToken + 1})

@@ -32,7 +32,7 @@ func (s *Service) fireDue() {
 		case d.at == 0, d.at > s.now:
 		case d.grant != nil:
 			s.spend(d.grant.lock.depth())
-			s.endGrant(d.grant, history.EndHoldEnded)
+			s.endGrant(d.grant, history.EndHoldExpired)
 		case d.waiter != nil:
 			s.dismiss(d.waiter, history.EndWaitTimedOut)
 		case d.unclaimed != nil:

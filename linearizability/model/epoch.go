@@ -52,7 +52,7 @@ func (x *session) enterNewEpoch() {
 	x.silence = 0
 	x.secretHash = "" // no client has such a secret
 	x.acked = x.lastSequence
-	clear(x.answers)
+	clear(x.responses)
 	x.outcomes, x.waits = nil, nil
 }
 

@@ -15,9 +15,9 @@ func (s *Service) extend(x *session, c *history.Command) history.Result {
 	g := s.grantNamed(x, c.Owner, c.Path, c.Token)
 	switch {
 	case g == nil || g.until != 0 && g.until <= s.now:
-		return s.refuse(history.ReasonNotHolder)
+		return s.reject(history.ReasonNotHolder)
 	case g.revocation != 0:
-		return s.refuse(history.ReasonRevoked)
+		return s.reject(history.ReasonRevoked)
 	case g.until != 0 && s.remaining(g.until) < c.Hold:
 		s.moveEnd(g, s.now+c.Hold)
 	}

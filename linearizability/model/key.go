@@ -79,7 +79,7 @@ func (s *Service) keys(c *history.Command, changed bool) history.Result {
 	return history.Result{Kind: history.ResultKeys, Changed: changed, Keys: history.ListOf(states...), Time: s.now, Position: s.position()}
 }
 
-// ReadKeys returns the answer to a valid ChangeKeys that would change nothing now. Otherwise the result is zero.
+// ReadKeys returns the response to a valid ChangeKeys that would change nothing now. Otherwise the result is zero.
 // ReadKeys does not look at receipts.
 func (s *Service) ReadKeys(c *history.Command) history.Result {
 	if r := cmp.Or(s.unreadable(c), s.misrouted(nil, c)); r.Reason != 0 {
@@ -102,7 +102,7 @@ func (s *Service) unexpected(k history.KeyChange) bool {
 	return state.Token != k.Token || state.Until != k.Until || state.Blocked != k.Blocked
 }
 
-// unreadable refuses a principal that may not read all keys. Otherwise the result is zero.
+// unreadable rejects a principal that may not read all keys. Otherwise the result is zero.
 func (s *Service) unreadable(c *history.Command) history.Result {
 	for _, k := range c.Keys.Items() {
 		switch {
@@ -116,7 +116,7 @@ func (s *Service) unreadable(c *history.Command) history.Result {
 	return history.Result{}
 }
 
-// checkKeyAction refuses the change of a key that is as expected. Otherwise the result is zero.
+// checkKeyAction rejects the change of a key that is as expected. Otherwise the result is zero.
 func (s *Service) checkKeyAction(principal string, k history.KeyChange) history.Result {
 	g := s.keyGrant(k.Path)
 	switch {
@@ -126,14 +126,14 @@ func (s *Service) checkKeyAction(principal string, k history.KeyChange) history.
 	case g.principal() != principal && !s.acl.May(principal, history.Force, k.Path):
 		return s.lacks(history.Force, k.Path)
 	case k.Action == history.KeyPut && s.awaited(k.Path):
-		return s.refuse(history.ReasonHeld)
+		return s.reject(history.ReasonHeld)
 	case k.Action == history.KeyPut, k.Action == history.KeyHold && (k.Hold == 0 || g.until != 0 && s.endOf(k.Hold) > g.until):
 		return s.unreliable(g.session)
 	}
 	return history.Result{}
 }
 
-// limitKeys refuses new keys for which there is no room. What the same command ends makes none, except that the principal
+// limitKeys rejects new keys for which there is no room. What the same command ends makes none, except that the principal
 // keeps a lock whose key it replaces. Otherwise the result is zero.
 func (s *Service) limitKeys(principal string, puts []history.KeyChange) history.Result {
 	var more []string

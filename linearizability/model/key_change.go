@@ -19,7 +19,7 @@ func (s *Service) changeKeys(c *history.Command) history.Result {
 		if full != "" {
 			return s.exhausted(full)
 		}
-		s.keepReceipt(c.SecretHash, c.Principal, s.refuse(history.ReasonCancelled))
+		s.keepReceipt(c.SecretHash, c.Principal, s.reject(history.ReasonCancelled))
 		return r
 	}
 	remembered := full == "" // only new ends can do without a receipt
@@ -33,7 +33,7 @@ func (s *Service) changeKeys(c *history.Command) history.Result {
 		}
 	}
 	if remembered {
-		s.keepReceipt(c.SecretHash, c.Principal, s.refuse(history.ReasonSecretReused))
+		s.keepReceipt(c.SecretHash, c.Principal, s.reject(history.ReasonSecretReused))
 	}
 	return s.keys(c, true /* changed */)
 }

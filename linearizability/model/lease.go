@@ -13,7 +13,7 @@ import (
 type lease struct {
 	// asked is the request, without what may differ in a retry.
 	asked history.Command
-	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has reported the grants.
+	// claimBy is when the lease ends unless its request is repeated. It is 0 once a response has reported the grants.
 	claimBy time.Duration
 	// longest is the longest hold that the lease has had besides its current TTL.
 	longest time.Duration
@@ -51,7 +51,7 @@ func invalidLease(c *history.Command) bool {
 // acquireLease begins a lease, or tells a retry what has become of it.
 func (s *Service) acquireLease(c *history.Command) history.Result {
 	if r := s.receiptOf(c.SecretHash); r != nil {
-		return s.refusalIn(r)
+		return s.rejectionIn(r)
 	}
 	asked := *c
 	asked.Label, asked.Wait = "", 0
@@ -59,8 +59,8 @@ func (s *Service) acquireLease(c *history.Command) history.Result {
 	var r history.Result
 	switch {
 	case x == nil:
-		if refusal := s.misroutedLease(c); refusal.Reason != 0 {
-			return refusal // without a receipt
+		if rejection := s.misroutedLease(c); rejection.Reason != 0 {
+			return rejection // without a receipt
 		}
 		if limit := s.overMemory(c.Principal, memoryOfLease); limit != "" {
 			return s.exhausted(limit)
@@ -68,7 +68,7 @@ func (s *Service) acquireLease(c *history.Command) history.Result {
 		x = s.beginLease(c, asked)
 		r = s.ask(x, c)
 	case x.lease.asked != asked:
-		return s.refuse(history.ReasonSecretReused)
+		return s.reject(history.ReasonSecretReused)
 	case x.lease.claimBy == 0:
 		return cmp.Or(s.unreliable(x), s.leased(x))
 	case len(x.grants) > 0:
@@ -93,7 +93,7 @@ func (s *Service) beginLease(c *history.Command, asked history.Command) *session
 	return x
 }
 
-// ask grants, queues or refuses the request of a new lease.
+// ask grants, queues or rejects the request of a new lease.
 func (s *Service) ask(x *session, c *history.Command) history.Result {
 	if denied := s.authorize(x, acquireOf(c)); denied.Reason != 0 {
 		return denied
@@ -104,13 +104,13 @@ func (s *Service) ask(x *session, c *history.Command) history.Result {
 	return s.acquire(x, acquireOf(c))
 }
 
-// checkLeaseValue refuses a lease whose condition is false, or whose value cannot be written. Otherwise the result is zero.
+// checkLeaseValue rejects a lease whose condition is false, or whose value cannot be written. Otherwise the result is zero.
 func (s *Service) checkLeaseValue(c *history.Command) history.Result {
 	switch l := cmp.Or(s.locks[c.Path], &lock{}); {
 	case c.Data != "" && !s.acl.May(c.Principal, history.Write, c.Path):
 		return s.lacks(history.Write, c.Path)
 	case c.Checked && c.Version != l.value.Version:
-		return s.refuse(history.ReasonVersion)
+		return s.reject(history.ReasonVersion)
 	case c.Data != "":
 		return s.checkValueCapacity(c.Principal, l, c)
 	}
@@ -124,7 +124,7 @@ func (s *Service) claimLease(x *session, c *history.Command) history.Result {
 		x.lease.claimBy = s.now + claimWithin
 		s.deadline(x.lease.claimBy)
 	} else if c.Data != "" {
-		s.writeValue(x, &history.Command{Path: c.Path, Token: s.leased(x).Grant.Token, Data: c.Data, GoesWithGrant: true})
+		s.writeValue(x, &history.Command{Path: c.Path, Token: s.leased(x).Grant.Token, Data: c.Data, Ephemeral: true})
 	}
 	return s.leased(x)
 }
@@ -151,29 +151,29 @@ func (s *Service) overdue(x *session) bool {
 	return slices.ContainsFunc(x.grants, func(g *grant) bool { return g.until != 0 && g.until <= s.now })
 }
 
-// unreliable returns the refusal for a lease on which nobody may begin to rely. Otherwise the result is zero.
+// unreliable returns the rejection for a lease on which nobody may begin to rely. Otherwise the result is zero.
 func (s *Service) unreliable(x *session) history.Result {
 	switch {
 	case x.lease.lost != 0:
 		return s.leaseEnded(x.lease.lost)
 	case s.overdue(x):
-		return s.leaseEnded(history.EndHoldEnded)
+		return s.leaseEnded(history.EndHoldExpired)
 	case slices.ContainsFunc(x.grants, func(g *grant) bool { return g.revocation != 0 }):
-		return s.refuse(history.ReasonRevoked)
+		return s.reject(history.ReasonRevoked)
 	}
 	return history.Result{}
 }
 
 func (s *Service) leaseEnded(why history.EndReason) history.Result {
 	if why == history.EndWaitTimedOut {
-		return s.refuse(history.ReasonTimedOut)
+		return s.reject(history.ReasonTimedOut)
 	}
-	r := s.refuse(history.ReasonLeaseEnded)
+	r := s.reject(history.ReasonLeaseEnded)
 	r.EndReason = why
 	return r
 }
 
-// unclaimed counts the leases of a principal whose grants no answer has had.
+// unclaimed counts the leases of a principal whose grants no response has had.
 func (s *Service) unclaimed(principal string) int {
 	return len(those(s.leases, func(x *session) bool { return x.principal == principal && x.lease.claimBy != 0 }))
 }

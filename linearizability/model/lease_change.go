@@ -17,14 +17,14 @@ func (s *Service) extendLease(c *history.Command) history.Result {
 		return r
 	}
 	if x.lease.claimBy != 0 || !x.fulfills(c) {
-		return s.refuse(history.ReasonNotHolder)
+		return s.reject(history.ReasonNotHolder)
 	}
 	if c.Nonce != 0 {
 		if s.receiptOf(hashOfExtension(c)) != nil {
 			return s.leased(x)
 		}
 		if s.overMemory(c.Principal, memoryOfReceipt) == "" {
-			s.keepReceipt(hashOfExtension(c), c.Principal, s.refuse(history.ReasonSecretReused))
+			s.keepReceipt(hashOfExtension(c), c.Principal, s.reject(history.ReasonSecretReused))
 		}
 	}
 	x.lease.longest = max(x.lease.longest, c.Hold)
@@ -42,8 +42,8 @@ func (s *Service) releaseLease(c *history.Command) history.Result {
 		if limit := s.overMemory(c.Principal, memoryOfReceipt); limit != "" {
 			return s.exhausted(limit)
 		}
-		s.keepReceipt(c.SecretHash, c.Principal, s.refuse(history.ReasonCancelled))
-		return s.refuse(history.ReasonLeaseUnknown)
+		s.keepReceipt(c.SecretHash, c.Principal, s.reject(history.ReasonCancelled))
+		return s.reject(history.ReasonLeaseUnknown)
 	case x == nil && s.noLease(c.SecretHash) == released:
 		return s.done()
 	case x == nil:
@@ -53,19 +53,19 @@ func (s *Service) releaseLease(c *history.Command) history.Result {
 	case s.overdue(x):
 		return s.unreliable(x)
 	case !x.fulfills(c):
-		return s.refuse(history.ReasonNotHolder)
+		return s.reject(history.ReasonNotHolder)
 	}
 	s.empty(x, history.EndCancelled, history.EndReleased)
 	s.endLease(x, released)
 	return s.done()
 }
 
-// noLease refuses a secret that no lease has.
+// noLease rejects a secret that no lease has.
 func (s *Service) noLease(secretHash string) history.Result {
 	if r := s.receiptOf(secretHash); r != nil && r.reason == history.ReasonLeaseEnded {
-		return s.refusalIn(r)
+		return s.rejectionIn(r)
 	}
-	return s.refuse(history.ReasonLeaseUnknown)
+	return s.reject(history.ReasonLeaseUnknown)
 }
 
 // fulfills reports whether a lease has a grant with the path and the token of a command, as far as it has them.
@@ -75,7 +75,7 @@ func (x *session) fulfills(c *history.Command) bool {
 	})
 }
 
-// forbidsLease refuses a principal that may not acquire all locks of a lease. Otherwise the result is zero.
+// forbidsLease rejects a principal that may not acquire all locks of a lease. Otherwise the result is zero.
 func (s *Service) forbidsLease(principal string, x *session) history.Result {
 	var locks []history.LockRequest
 	for _, g := range x.grants {
@@ -127,11 +127,11 @@ func (s *Service) endEmptyLeases() {
 	}
 }
 
-// endLease removes an empty lease. For a while, retries of its request get the refusal.
-func (s *Service) endLease(x *session, refusal history.Result) {
+// endLease removes an empty lease. For a while, retries of its request get the rejection.
+func (s *Service) endLease(x *session, rejection history.Result) {
 	delete(s.sessions, x.id)
 	s.leases = remove(s.leases, x)
 	if !x.isKey() {
-		s.keepReceipt(x.secretHash, x.principal, refusal)
+		s.keepReceipt(x.secretHash, x.principal, rejection)
 	}
 }

@@ -69,7 +69,7 @@ const (
 	ratePercent = 1
 )
 
-// Names of the limits in refusals.
+// Names of the limits in rejections.
 const (
 	limitSessions = "sessions"
 	limitLocks    = "locks"

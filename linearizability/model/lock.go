@@ -251,7 +251,7 @@ func (s *Service) endGrant(g *grant, why history.EndReason) {
 	x.loses(why)
 	s.dropValue(g, why)
 	s.unclaim(s.places(g.want()), g, nil)
-	if g.delay > 0 && (why == history.EndSessionExpired || why == history.EndHoldEnded || why == history.EndBroken) {
+	if g.delay > 0 && (why == history.EndSessionExpired || why == history.EndHoldExpired || why == history.EndBroken) {
 		c := &lockDelay{
 			lock: l, mode: g.mode, permits: g.permits, of: g.of, token: g.token, until: s.now + g.delay, maker: g.principal(),
 		}
@@ -263,7 +263,7 @@ func (s *Service) endGrant(g *grant, why history.EndReason) {
 		s.deadline(c.until)
 	}
 	s.settle()
-	// The owner may be waiting for another lock, and its rights may have let it pass waiters that now block it. That may
+	// The owner may be waiting for another lock, and its permissions may have let it pass waiters that now block it. That may
 	// be a deadlock.
 	if w := x.waitOf(g.owner); w != nil && s.fit(w) && detects(s.rulesOf(w.requested[0].Path).scheme) &&
 		slices.ContainsFunc(s.places(g.want()), func(p place) bool { return w.at(p.path) != 0 }) {

@@ -165,16 +165,17 @@ func TestExpiredSessionIsFreedInPortions(t *testing.T) {
 	require.Equal(t, []history.ChangeKind{history.ChangeSessionGone}, s.kinds())
 }
 
-func TestDecisionsOfAnotherLeadershipAreRefused(t *testing.T) {
+func TestDecisionsOfAnotherLeadershipAreRejected(t *testing.T) {
 	s := begin(t, history.Limits{})
 	a := s.open("a")
 	for _, k := range []history.CommandKind{
-		history.CommandTick, history.CommandSilent, history.CommandAlive, history.CommandExpireSession,
+		history.CommandTick, history.CommandUnresponsive, history.CommandAlive, history.CommandExpireSession,
 	} {
 		r := s.do(history.Command{Kind: k, Term: 2, Session: a, Observed: time.Second})
 		require.Equal(t, history.ReasonStaleTerm, r.Reason, "%v", k)
 	}
-	require.Equal(t, history.ResultDone, s.do(history.Command{Kind: history.CommandSilent, Term: 1, Session: a, Observed: time.Second}).Kind)
+	require.Equal(t, history.ResultDone,
+		s.do(history.Command{Kind: history.CommandUnresponsive, Term: 1, Session: a, Observed: time.Second}).Kind)
 	require.Equal(t, []history.ChangeKind{history.ChangeSessionJeopardy}, s.kinds())
 }
 

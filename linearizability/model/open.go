@@ -12,9 +12,9 @@ func (s *Service) open(c *history.Command) history.Result {
 		}
 		switch {
 		case x.principal != c.Principal:
-			return s.refuse(history.ReasonNotYours)
+			return s.reject(history.ReasonWrongCredential)
 		case x.over():
-			return s.refuse(history.ReasonSessionExpired)
+			return s.reject(history.ReasonSessionExpired)
 		}
 		return opened(x)
 	}
@@ -25,7 +25,7 @@ func (s *Service) open(c *history.Command) history.Result {
 	quota := s.acl.quota(c.Principal, func(q history.Quota) uint32 { return q.Sessions })
 	switch {
 	case s.acl.powerless(c.Principal):
-		return s.refuse(history.ReasonForbidden)
+		return s.reject(history.ReasonForbidden)
 	case quota > 0 && used >= quota:
 		return s.overLimit(history.ReasonQuota, "sessions of this principal", quota)
 	}
@@ -36,7 +36,7 @@ func (s *Service) open(c *history.Command) history.Result {
 	x := &session{
 		id: s.lastSession, state: history.SessionAlive,
 		secretHash: c.SecretHash, principal: c.Principal, label: c.Label, ttl: c.TTL, grace: c.Grace,
-		answers: make(map[uint64]answer),
+		responses: make(map[uint64]response),
 	}
 	for _, o := range c.Outers.Items() {
 		if outer := s.sessions[o.Session]; outer != nil && outer.lease == nil && outer.principal == c.Principal {

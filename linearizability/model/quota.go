@@ -26,7 +26,7 @@ func (a *ACL) quota(principal string, bound func(q history.Quota) uint32) int {
 	return int(best)
 }
 
-// overQuota refuses a request for locks that would exceed a quota of its principal.
+// overQuota rejects a request for locks that would exceed a quota of its principal.
 func (s *Service) overQuota(w *waiter, waits bool) history.Result {
 	principal := w.session.principal
 	used := s.usageOf(principal)
@@ -50,7 +50,7 @@ func (s *Service) addsLocks(w *waiter) bool {
 	})
 }
 
-// overNamespaceQuota refuses a request that needs more locks of a namespace than may be in use in it.
+// overNamespaceQuota rejects a request that needs more locks of a namespace than may be in use in it.
 func (s *Service) overNamespaceQuota(path string, more int) history.Result {
 	namespace, quota := namespaceOf(path), uint32(0)
 	for _, q := range s.acl.quotas {
@@ -70,7 +70,7 @@ func validACL(l history.ACL) bool {
 	quotas := l.Quotas.Items()
 	revoked := l.Revoked.Items()
 	for i, r := range rules {
-		if !validPattern(r.Principal) || r.Rights == 0 || r.Path != everything && !validPath(r.Path) ||
+		if !validPattern(r.Principal) || r.Permissions == 0 || r.Path != everything && !validPath(r.Path) ||
 			i > 0 && !inOrder(rules[i-1].Path, r.Path, rules[i-1].Principal, r.Principal) {
 			return false
 		}

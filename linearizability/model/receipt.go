@@ -11,7 +11,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// receipt is the refusal for a secret that was used recently.
+// receipt is the rejection for a secret that was used recently.
 type receipt struct {
 	at   time.Duration
 	hash string
@@ -24,22 +24,22 @@ type receipt struct {
 	endReason               history.EndReason
 }
 
-func (s *Service) refusalIn(r *receipt) history.Result {
-	refusal := s.refuse(r.reason)
-	refusal.Limit, refusal.Quota = r.limit, r.quota
-	refusal.Permission, refusal.Path = r.permission, r.path
-	refusal.EndReason = r.endReason
-	return refusal
+func (s *Service) rejectionIn(r *receipt) history.Result {
+	rejection := s.reject(r.reason)
+	rejection.Limit, rejection.Quota = r.limit, r.quota
+	rejection.Permission, rejection.Path = r.permission, r.path
+	rejection.EndReason = r.endReason
+	return rejection
 }
 
 func (s *Service) receiptOf(hash string) *receipt {
 	return first(s.receipts, func(r *receipt) bool { return r.hash == hash })
 }
 
-func (s *Service) keepReceipt(hash, principal string, refusal history.Result) {
+func (s *Service) keepReceipt(hash, principal string, rejection history.Result) {
 	r := &receipt{
-		at: s.now, hash: hash, principal: principal, reason: refusal.Reason, endReason: refusal.EndReason,
-		limit: refusal.Limit, quota: refusal.Quota, permission: refusal.Permission, path: refusal.Path,
+		at: s.now, hash: hash, principal: principal, reason: rejection.Reason, endReason: rejection.EndReason,
+		limit: rejection.Limit, quota: rejection.Quota, permission: rejection.Permission, path: rejection.Path,
 	}
 	i, _ := slices.BinarySearchFunc(s.receipts, r, func(a, b *receipt) int {
 		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.hash, b.hash))

@@ -10,7 +10,7 @@ import (
 func (s *Service) release(x *session, c *history.Command) history.Result {
 	g := s.grantNamed(x, c.Owner, c.Path, c.Token)
 	if g == nil {
-		return s.refuse(history.ReasonNotHolder)
+		return s.reject(history.ReasonNotHolder)
 	}
 	if g.count > 1 {
 		g.count--
@@ -44,7 +44,7 @@ func (s *Service) grantNamed(x *session, owner uint64, path string, token uint64
 // cancel cancels the acquire with a given sequence, whether or not it has arrived.
 func (s *Service) cancel(x *session, c *history.Command) history.Result {
 	if c.Target > x.acked+window {
-		return s.refuse(history.ReasonSequenceWindow)
+		return s.reject(history.ReasonSequenceWindow)
 	}
 	if w := first(x.waits, func(w *waiter) bool { return w.sequence == c.Target }); w != nil {
 		s.endWait(w, history.EndCancelled)
@@ -56,7 +56,7 @@ func (s *Service) cancel(x *session, c *history.Command) history.Result {
 			return s.cancelledLate(x, o.Token != 0, func(g *grant) bool { return g.waiter == o.Waiter })
 		}
 	}
-	kept, found := x.answers[c.Target]
+	kept, found := x.responses[c.Target]
 	switch {
 	case found && kept.asked.Kind == 0:
 		return s.cancelled(history.CancelNeverExecuted)
@@ -68,14 +68,14 @@ func (s *Service) cancel(x *session, c *history.Command) history.Result {
 	case found:
 		return s.cancelled(history.CancelWasEnded)
 	case c.Target <= x.acked:
-		return s.refuse(history.ReasonSequenceAcknowledged)
+		return s.reject(history.ReasonSequenceAcknowledged)
 	}
 	x.lastSequence = max(x.lastSequence, c.Target)
-	x.answers[c.Target] = answer{result: s.refuse(history.ReasonCancelled)}
+	x.responses[c.Target] = response{result: s.reject(history.ReasonCancelled)}
 	return s.cancelled(history.CancelNeverExecuted)
 }
 
-// cancelledLate answers a cancellation that arrived after the acquire was decided. The answer has
+// cancelledLate answers a cancellation that arrived after the acquire was decided. The response has
 // the acquire's grants that still exist.
 func (s *Service) cancelledLate(x *session, granted bool, its func(g *grant) bool) history.Result {
 	r := s.cancelled(history.CancelWasEnded)

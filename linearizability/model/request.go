@@ -7,46 +7,46 @@ var requests = map[history.CommandKind]struct {
 	perform func(*Service, *session, *history.Command) history.Result
 	// invalid reports whether the fields after the header are invalid in every state. It is nil if there are none.
 	invalid func(*history.Command) bool
-	// right is what the request needs at its path. Whoever only gives something back needs none.
-	right history.Rights
+	// permission is what the request needs at its path. Whoever only gives something back needs none.
+	permission history.Permissions
 }{
 	history.CommandEndSession:     {perform: (*Service).endSession},
-	history.CommandAcquire:        {perform: (*Service).acquire, invalid: invalidAcquire, right: history.Acquire},
-	history.CommandConvert:        {perform: (*Service).convert, invalid: invalidConvert, right: history.Acquire},
-	history.CommandExtend:         {perform: (*Service).extend, invalid: invalidExtend, right: history.Acquire},
+	history.CommandAcquire:        {perform: (*Service).acquire, invalid: invalidAcquire, permission: history.Acquire},
+	history.CommandConvert:        {perform: (*Service).convert, invalid: invalidConvert, permission: history.Acquire},
+	history.CommandExtend:         {perform: (*Service).extend, invalid: invalidExtend, permission: history.Acquire},
 	history.CommandRelease:        {perform: (*Service).release, invalid: namesNoGrant},
 	history.CommandCancel:         {perform: (*Service).cancel, invalid: invalidCancel},
-	history.CommandSetValue:       {perform: (*Service).setValue, invalid: invalidValue, right: history.Write},
-	history.CommandSetRules:       {perform: (*Service).setRules, invalid: invalidRules, right: history.Admin},
-	history.CommandSetACL:         {perform: (*Service).setACL, invalid: invalidACL, right: history.Admin},
-	history.CommandRevoke:         {perform: (*Service).revoke, invalid: invalidRevoke, right: history.Force},
+	history.CommandSetValue:       {perform: (*Service).setValue, invalid: invalidValue, permission: history.Write},
+	history.CommandSetRules:       {perform: (*Service).setRules, invalid: invalidRules, permission: history.Admin},
+	history.CommandSetACL:         {perform: (*Service).setACL, invalid: invalidACL, permission: history.Admin},
+	history.CommandRevoke:         {perform: (*Service).revoke, invalid: invalidRevoke, permission: history.Force},
 	history.CommandRevocationSeen: {perform: (*Service).revocationSeen, invalid: invalidNumber},
-	history.CommandInitRoutes:     {perform: (*Service).initRoutes, invalid: invalidNames, right: history.Admin},
-	history.CommandSetClusters:    {perform: (*Service).setClusters, right: history.Admin},
-	history.CommandSetRoutes:      {perform: (*Service).setRoutes, invalid: lacksRoutes, right: history.Admin},
-	history.CommandSpread:         {perform: (*Service).spread, invalid: invalidSpread, right: history.Admin},
-	history.CommandDrain:          {perform: (*Service).keepDrain, invalid: invalidDrain, right: history.Admin},
-	history.CommandCopyValues:     {perform: (*Service).copyValues, invalid: invalidCopy, right: history.Admin},
-	history.CommandGiveRange:      {perform: (*Service).giveRange, invalid: invalidNumber, right: history.Admin},
+	history.CommandInitRoutes:     {perform: (*Service).initRoutes, invalid: invalidNames, permission: history.Admin},
+	history.CommandSetClusters:    {perform: (*Service).setClusters, permission: history.Admin},
+	history.CommandSetRoutes:      {perform: (*Service).setRoutes, invalid: lacksRoutes, permission: history.Admin},
+	history.CommandSpread:         {perform: (*Service).spread, invalid: invalidSpread, permission: history.Admin},
+	history.CommandDrain:          {perform: (*Service).keepDrain, invalid: invalidDrain, permission: history.Admin},
+	history.CommandCopyValues:     {perform: (*Service).copyValues, invalid: invalidCopy, permission: history.Admin},
+	history.CommandTransferRange:  {perform: (*Service).transferRange, invalid: invalidNumber, permission: history.Admin},
 }
 
 // request executes each request of a session once. A retry with the same sequence gets the same
 // answer.
 func (s *Service) request(c *history.Command) history.Result {
-	x, refusal := s.living(c.Session)
+	x, rejection := s.living(c.Session)
 	if x == nil {
-		return refusal
+		return rejection
 	}
 	x.acknowledge(c.AckedThrough, c.SeenThrough)
 	switch {
 	case c.Sequence <= x.acked:
-		return s.refuse(history.ReasonSequenceAcknowledged)
+		return s.reject(history.ReasonSequenceAcknowledged)
 	case c.Sequence > x.acked+window:
-		return s.refuse(history.ReasonSequenceWindow)
+		return s.reject(history.ReasonSequenceWindow)
 	}
-	if kept, found := x.answers[c.Sequence]; found {
+	if kept, found := x.responses[c.Sequence]; found {
 		if kept.asked.Kind != 0 && kept.asked != body(c) {
-			return s.refuse(history.ReasonSequenceReused)
+			return s.reject(history.ReasonSequenceReused)
 		}
 		return kept.result
 	}
@@ -56,10 +56,10 @@ func (s *Service) request(c *history.Command) history.Result {
 	} else if result.Reason == 0 {
 		result = requests[c.Kind].perform(s, x, c)
 	}
-	if result.Kind == history.ResultRefused && result.Reason == history.ReasonInvalid {
+	if result.Kind == history.ResultRejected && result.Reason == history.ReasonInvalid {
 		return result
 	}
-	x.answers[c.Sequence] = answer{asked: body(c), result: result}
+	x.responses[c.Sequence] = response{asked: body(c), result: result}
 	x.lastSequence = max(x.lastSequence, c.Sequence)
 	return result
 }

@@ -8,7 +8,7 @@ func (s *Service) revoke(_ *session, c *history.Command) history.Result {
 	g := s.holder(c.Path, c.Token)
 	switch {
 	case g == nil:
-		return s.refuse(history.ReasonNoGrant)
+		return s.reject(history.ReasonNoGrant)
 	case g.session == s.nobody:
 		s.endGrant(g, history.EndRevoked)
 	case c.Now:

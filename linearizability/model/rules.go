@@ -53,7 +53,7 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 		return s.done()
 	}
 	if single && !none && (r.hierarchy || c.Hierarchy != 0 || c.Scheme != 0) {
-		return s.refuse(history.ReasonNamespaceRules)
+		return s.reject(history.ReasonNamespaceRules)
 	}
 	hierarchy := c.Hierarchy == history.On || c.Hierarchy == 0 && r.hierarchy
 	if none {
@@ -62,7 +62,7 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 	if r.hierarchy != hierarchy {
 		for _, path := range s.paths(namespace) {
 			if l := s.locks[path]; len(l.claims)+len(l.queue) > 0 {
-				return s.refuse(history.ReasonNamespaceInUse)
+				return s.reject(history.ReasonNamespaceInUse)
 			}
 		}
 		for _, path := range s.paths(namespace) { // locks that only have a value start again

@@ -20,7 +20,7 @@ type Service struct {
 	freed uint32
 	// moves is what remains of the entry's budget.
 	moves int
-	// requeueing follows a change of rules, and reviewing a change of rights. reordered means that the search for the
+	// requeueing follows a change of rules, and reviewing a change of permissions. reordered means that the search for the
 	// deadlocks of the new order is still to come.
 	requeueing, reviewing pass
 	reordered             bool
@@ -123,13 +123,13 @@ func (s *Service) change(c history.Change) history.Position {
 
 func (s *Service) execute(c *history.Command) history.Result {
 	if invalid(c) {
-		return s.refuse(history.ReasonInvalid)
+		return s.reject(history.ReasonInvalid)
 	}
 	switch c.Kind { //nolint:exhaustive // the other kinds are requests of sessions
-	case history.CommandBecomeLeader, history.CommandTick, history.CommandSilent, history.CommandAlive,
+	case history.CommandBecomeLeader, history.CommandTick, history.CommandUnresponsive, history.CommandAlive,
 		history.CommandExpireSession, history.CommandRaiseClusterVersion:
 		if c.Term != s.term {
-			return s.refuse(history.ReasonStaleTerm)
+			return s.reject(history.ReasonStaleTerm)
 		}
 		return s.decision(c)
 	case history.CommandRequireRoutes:
@@ -162,12 +162,12 @@ func (s *Service) decision(c *history.Command) history.Result {
 	case history.CommandTick, history.CommandRaiseClusterVersion: // no rule depends on the cluster version yet
 		return s.done()
 	}
-	x, refusal := s.living(c.Session)
+	x, rejection := s.living(c.Session)
 	if x == nil {
-		return refusal
+		return rejection
 	}
 	switch c.Kind { //nolint:exhaustive // commands without a session are handled above
-	case history.CommandSilent:
+	case history.CommandUnresponsive:
 		x.silence = min(x.silence+c.Observed, x.ttl)
 		if x.state == history.SessionAlive {
 			x.state = history.SessionJeopardy
@@ -189,12 +189,12 @@ func (s *Service) done() history.Result {
 	return history.Result{Kind: history.ResultDone, Position: s.position()}
 }
 
-func (s *Service) refuse(reason history.Reason) history.Result {
-	return history.Result{Kind: history.ResultRefused, Reason: reason, Position: s.position()}
+func (s *Service) reject(reason history.Reason) history.Result {
+	return history.Result{Kind: history.ResultRejected, Reason: reason, Position: s.position()}
 }
 
 func (s *Service) exhausted(limit string) history.Result {
-	r := s.refuse(history.ReasonResourceExhausted)
+	r := s.reject(history.ReasonResourceExhausted)
 	r.Limit, r.RetryAfter = limit, retryHint
 	return r
 }
@@ -204,9 +204,9 @@ func (s *Service) living(id uint64) (*session, history.Result) {
 	x := s.sessions[id]
 	switch {
 	case x == nil || x.lease != nil:
-		return nil, s.refuse(history.ReasonSessionUnknown)
+		return nil, s.reject(history.ReasonSessionUnknown)
 	case x.over():
-		return nil, s.refuse(history.ReasonSessionExpired)
+		return nil, s.reject(history.ReasonSessionExpired)
 	}
 	return x, history.Result{}
 }

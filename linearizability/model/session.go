@@ -29,7 +29,7 @@ type session struct {
 
 	lastSequence uint64
 	acked        uint64
-	answers      map[uint64]answer
+	responses    map[uint64]response
 	// outcomes are the ended waits that the client has not acknowledged.
 	outcomes []history.WaitOutcome
 	// ages are those of the last owners that had to give way and have been granted nothing since.
@@ -44,9 +44,9 @@ type session struct {
 
 type ownerAge struct{ owner, age uint64 }
 
-// answer is kept for retries, with the body of its request. The body is empty if a cancellation
+// response is kept for retries, with the body of its request. The body is empty if a cancellation
 // came first.
-type answer struct {
+type response struct {
 	asked  history.Command
 	result history.Result
 }
@@ -69,7 +69,7 @@ func (x *session) holdsBehind(owner uint64, path string) bool {
 func (x *session) acknowledge(acked uint64, seen history.Position) {
 	if acked > x.acked {
 		x.acked = acked
-		maps.DeleteFunc(x.answers, func(sequence uint64, _ answer) bool { return sequence <= acked })
+		maps.DeleteFunc(x.responses, func(sequence uint64, _ response) bool { return sequence <= acked })
 	}
 	x.outcomes = slices.DeleteFunc(x.outcomes, func(o history.WaitOutcome) bool {
 		return o.Position.Compare(seen) <= 0

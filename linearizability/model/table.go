@@ -73,17 +73,17 @@ func (s *Service) tableFor(c *history.Command) *table {
 func (s *Service) initRoutes(x *session, c *history.Command) history.Result {
 	next := s.tableFor(c)
 	if next.federation != c.Federation || len(next.routes) > 0 || len(next.clusters) > 1 {
-		return s.refuse(history.ReasonRoutes)
+		return s.reject(history.ReasonRoutes)
 	}
 	next.confirmed = true
 	next.routes.put(history.Range{Path: everything}, Owner{Cluster: next.cluster})
 	return s.putTable(x, everything, next, 0 /* counter */)
 }
 
-// setClusters refuses the news that the cluster has a successor, or that it is removed although it owns something.
+// setClusters rejects the news that the cluster has a successor, or that it is removed although it owns something.
 func (s *Service) setClusters(x *session, c *history.Command) history.Result {
 	if s.table == nil || s.table.federation != c.Federation {
-		return s.refuse(history.ReasonRoutes)
+		return s.reject(history.ReasonRoutes)
 	}
 	next := s.table.clone()
 	next.learn(c.Clusters.Items()...)
@@ -92,7 +92,7 @@ func (s *Service) setClusters(x *session, c *history.Command) history.Result {
 		owner = owner || slices.ContainsFunc(d.slots[:], next.owns)
 	}
 	if self.Epoch != s.table.clusters[next.cluster].Epoch || owner && self.Stage%stages == stageRemoved {
-		return s.refuse(history.ReasonRoutes)
+		return s.reject(history.ReasonRoutes)
 	}
 	return s.putTable(x, everything, next, 0 /* counter */)
 }
@@ -103,11 +103,11 @@ func (s *Service) setRoutes(x *session, c *history.Command) history.Result {
 	told.learn(c.Table.Clusters.Items()...)
 	switch {
 	case old == nil || old.federation != c.Table.Federation || !old.agrees(told):
-		return s.refuse(history.ReasonRoutes)
+		return s.reject(history.ReasonRoutes)
 	case c.Confirm && old.confirmed:
 		return s.done()
 	case !c.Confirm && (!old.confirmed || !c.Table.Confirmed):
-		return s.refuse(history.ReasonRoutes)
+		return s.reject(history.ReasonRoutes)
 	}
 	next, counter := old.clone(), max(s.lastToken, c.Table.Counter, told.routes.highest())
 	next.confirmed = true
@@ -116,7 +116,7 @@ func (s *Service) setRoutes(x *session, c *history.Command) history.Result {
 		for slot, o := range d.slots {
 			switch before := old.routes.At(namespace, slot); {
 			case old.owns(before) && o != before:
-				return s.refuse(history.ReasonRoutes)
+				return s.reject(history.ReasonRoutes)
 			case !old.owns(before) && next.owns(o):
 				d.slots[slot].Number = counter + 1
 			}
@@ -128,16 +128,16 @@ func (s *Service) setRoutes(x *session, c *history.Command) history.Result {
 // spread divides a namespace into slots, unless it is in use itself.
 func (s *Service) spread(x *session, c *history.Command) history.Result {
 	if !s.table.isConfirmed() {
-		return s.refuse(history.ReasonRoutes)
+		return s.reject(history.ReasonRoutes)
 	}
 	if s.table.routes.of(c.Path).spread {
 		return s.done()
 	}
-	if r := s.refuseUses(use{c.Path, true}); r.Reason != 0 {
+	if r := s.rejectUses(use{c.Path, true}); r.Reason != 0 {
 		return r
 	}
 	if _, used := s.Lock(c.Path); used {
-		return s.refuse(history.ReasonRoutes)
+		return s.reject(history.ReasonRoutes)
 	}
 	next := s.table.clone()
 	next.routes.put(history.Range{Path: c.Path, Slots: Slots}, next.routes.Find(c.Path))

@@ -45,7 +45,7 @@ func (s *Service) usageBy(counts func(principal string) bool) (u Usage) {
 			u.share += shareOf(w.requested)
 			u.Memory += w.memory()
 		}
-		for _, a := range x.answers {
+		for _, a := range x.responses {
 			u.Memory += memoryOf(a.result)
 		}
 	}
@@ -106,7 +106,7 @@ func (w *waiter) memory() int {
 	return n
 }
 
-// memoryOf returns the bytes that count for an answer until the client has acknowledged it.
+// memoryOf returns the bytes that count for a response until the client has acknowledged it.
 func memoryOf(r history.Result) (n int) {
 	if r.Reason == history.ReasonDeadlock {
 		return 8192

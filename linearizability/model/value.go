@@ -4,7 +4,7 @@ import "lockstep/linearizability/history"
 
 // setValue writes the value of a lock. A write that names a grant requires that this exclusive
 // grant exists, whichever client names it. A write without a grant requires that no owner has
-// rights on the lock.
+// permissions on the lock.
 func (s *Service) setValue(x *session, c *history.Command) history.Result {
 	l := s.locks[c.Path]
 	if l == nil {
@@ -20,15 +20,15 @@ func (s *Service) setValue(x *session, c *history.Command) history.Result {
 	} else {
 		switch g := s.holder(c.Path, c.Token); {
 		case g == nil || g.session.over() || g.until != 0 && g.until <= s.now:
-			return s.refuse(history.ReasonNotHolder)
+			return s.reject(history.ReasonNotHolder)
 		case g.mode != history.Exclusive:
-			return s.refuse(history.ReasonNotExclusive)
-		case (c.GoesWithGrant || l.value.Grant != 0) && g.session.principal != x.principal && !s.acl.May(x.principal, history.Force, c.Path):
+			return s.reject(history.ReasonNotExclusive)
+		case (c.Ephemeral || l.value.Grant != 0) && g.session.principal != x.principal && !s.acl.May(x.principal, history.Force, c.Path):
 			return s.lacks(history.Force, c.Path) // a value that goes with a grant belongs to its holder
 		}
 	}
 	if c.Checked && c.Version != l.value.Version {
-		return s.refuse(history.ReasonVersion)
+		return s.reject(history.ReasonVersion)
 	}
 	if c.Data == "" {
 		if l.value.Data != "" {
@@ -50,14 +50,14 @@ func (s *Service) writeValue(x *session, c *history.Command) history.Result {
 	// Tokens and versions share one counter.
 	s.lastToken++
 	l.value = history.Value{Data: c.Data, Version: s.lastToken}
-	if c.GoesWithGrant {
+	if c.Ephemeral {
 		l.value.Grant = c.Token
 	}
 	s.change(history.Change{Kind: history.ChangeValueSet, Path: l.path, Session: x.id, Token: c.Token, Value: l.value})
 	return history.Result{Kind: history.ResultValueSet, Version: l.value.Version, Position: s.position()}
 }
 
-// checkValueCapacity refuses a write that would exceed a limit.
+// checkValueCapacity rejects a write that would exceed a limit.
 func (s *Service) checkValueCapacity(principal string, l *lock, c *history.Command) history.Result {
 	all := s.usageBy(func(string) bool { return true }).Values + len(c.Data) - len(l.value.Data)
 	used := s.usageOf(principal)

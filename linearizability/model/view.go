@@ -51,7 +51,7 @@ func (l *lock) info() history.Lock {
 func (x *session) info() history.SessionInfo {
 	return history.SessionInfo{
 		Session: x.id, State: x.state, Ended: x.why == history.EndSessionEnded, Principal: x.principal,
-		Label: x.label, TTL: x.ttl, Grace: x.grace, Silence: x.silence, Grants: uint32(len(x.grants)),
+		Label: x.label, TTL: x.ttl, Grace: x.grace, Unresponsive: x.silence, Grants: uint32(len(x.grants)),
 		Waiters: uint32(len(x.waits)), Opened: x.opened, GrantsChanged: x.grantsChanged, Lease: x.lease != nil,
 	}
 }

@@ -32,7 +32,7 @@ func (s *Service) yields(o obstacle, to seniority) bool {
 }
 
 // prevails reports whether a younger owner has to give way to an older one at a path. If they belong to
-// different principals, that of the older one needs the right to take locks away.
+// different principals, that of the older one needs the permission to take locks away.
 func (s *Service) prevails(elder, younger seniority, path string) bool {
 	by, other := s.sessions[elder.session], s.sessions[younger.session]
 	return by != nil && (by.principal == other.principal || s.acl.May(by.principal, history.Force, path))

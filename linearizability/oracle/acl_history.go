@@ -17,8 +17,8 @@ type aclHistory struct {
 
 // listSet is an access control list that was set in an entry.
 type listSet struct {
-	seq, index uint64
-	rights     model.ACL
+	seq, index  uint64
+	permissions model.ACL
 }
 
 func newACLHistory(log *history.Log) *aclHistory {
@@ -66,7 +66,7 @@ func (s *aclHistory) during(index, until uint64) []model.ACL {
 		if l.seq > until {
 			continue
 		}
-		all = append(all, l.rights)
+		all = append(all, l.permissions)
 		if l.index <= index {
 			return all
 		}

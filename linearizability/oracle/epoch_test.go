@@ -64,8 +64,8 @@ func restored(t *testing.T) *run {
 func TestNewEpochKeepsAllPromises(t *testing.T) {
 	r := restored(t)
 	for _, o := range oracle.All() {
-		if slices.Contains([]string{oracle.Watch.Name, oracle.Live.Name, oracle.Held.Name, oracle.Rights.Name, oracle.Steady.Name}, o.Name) {
-			continue // nobody watches, no phase ends, holders release their grants without a word, no list gives rights, and no time is calm
+		if slices.Contains([]string{oracle.Watch.Name, oracle.Live.Name, oracle.Held.Name, oracle.Permissions.Name, oracle.Steady.Name}, o.Name) {
+			continue // nobody watches, no phase ends, holders release their grants without a word, no list gives permissions, and no time is calm
 		}
 		t.Run(o.Name, func(t *testing.T) {
 			v := o.Check(&r.log)

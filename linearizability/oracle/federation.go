@@ -21,7 +21,7 @@ func For(h history.Header, steps int) []Oracle {
 		Fence,
 		forEachLog(Time),
 		{Watch.Name, Watch.Claim, checkWatchAcross},
-		forEachLog(Rights),
+		forEachLog(Permissions),
 		forEachLog(One),
 		Owner,
 		forEachLog(Steady),
@@ -31,7 +31,7 @@ func For(h history.Header, steps int) []Oracle {
 }
 
 func forEachLog(o Oracle) Oracle {
-	return Oracle{o.Name, o.Claim, func(log *history.Log) (all Judgement) {
+	return Oracle{o.Name, o.Claim, func(log *history.Log) (all Assessment) {
 		for _, c := range log.Header().Clusters {
 			for _, part := range logsOf(log, c) {
 				v := o.Check(part)
@@ -128,7 +128,7 @@ func toldClient(event history.Event) string {
 	switch e := event.(type) {
 	case history.Call:
 		return e.Client
-	case history.Answer:
+	case history.Response:
 		return e.Client
 	case history.Valid:
 		return e.Client

@@ -81,7 +81,7 @@ func (f *federation) forgetCopy(events ...history.Event) {
 		f.in("b", e)
 	}
 	given := history.RouteTable{Confirmed: true, Routes: history.ListOf(history.Route{Range: history.Range{Path: "/"}, Cluster: "b"})}
-	f.in("a", history.Entry{Commands: []history.Command{{Kind: history.CommandGiveRange, Number: 7}}, Table: given})
+	f.in("a", history.Entry{Commands: []history.Command{{Kind: history.CommandTransferRange, Number: 7}}, Table: given})
 	f.routes("b", "b")
 	f.value(history.OpReadValue, history.Value{})
 }

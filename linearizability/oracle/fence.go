@@ -15,10 +15,10 @@ import (
 //
 // If the history lacks log entries, Fence checks the grants that callers were told of.
 var Fence = Oracle{history.OracleFencing, "Tokens rise with every grant and are never used again, " +
-	"floors lie between the past and the token, and a guarded resource refuses the past.", checkFence}
+	"floors lie between the past and the token, and a guarded resource rejects the past.", checkFence}
 
 // checkFence follows tokens through the log and to the resources.
-func checkFence(log *history.Log) Judgement {
+func checkFence(log *history.Log) Assessment {
 	f := fences{
 		last: map[string]map[history.Mode]granting{}, floors: map[string]seenFloor{},
 		writes: map[string]map[history.Mode]write{}, calls: map[uint64]history.Line{}, hierarchy: newHierarchy(),
@@ -49,11 +49,11 @@ func checkFence(log *history.Log) Judgement {
 			f.act(l.Seq, e)
 		}
 	}
-	return f.Judgement
+	return f.Assessment
 }
 
 type fences struct {
-	Judgement
+	Assessment
 	hierarchy *hierarchy
 	keys      keyLeases
 	// logged means that the history contains the log, so that every grant is known.
@@ -95,7 +95,7 @@ type seenFloor struct{ seq, floor uint64 }
 type write struct{ seq, token uint64 }
 
 // atOnce maps each token granted by an entry to the first token that the same request got. The
-// request's answer lists its grants, or the grants name its waiter.
+// request's response lists its grants, or the grants name its waiter.
 func atOnce(e history.Entry) map[uint64]uint64 {
 	first, ofWaiter := map[uint64]uint64{}, map[uint64]uint64{}
 	for _, r := range e.Results {
@@ -248,7 +248,7 @@ func (f *fences) toldBefore(seq uint64) seenFloor {
 	return seenFloor{}
 }
 
-// act checks that resources refuse writes of the past, and that holders use the tokens they were
+// act checks that resources reject writes of the past, and that holders use the tokens they were
 // given.
 func (f *fences) act(seq uint64, a history.Act) {
 	to := a.To()
@@ -259,7 +259,7 @@ func (f *fences) act(seq uint64, a history.Act) {
 		f.broke([]uint64{seen.seq, seq}, "the resource of %s accepts token %d from %s, having seen floor %d",
 			to, a.Token, a.Client, seen.floor)
 	case !a.Accepted && a.Token > seen.floor && a.Token > a.Floor:
-		f.broke([]uint64{seq}, "the resource of %s refuses token %d from %s, having seen no floor above %d",
+		f.broke([]uint64{seq}, "the resource of %s rejects token %d from %s, having seen no floor above %d",
 			to, a.Token, a.Client, seen.floor)
 	case a.Accepted:
 		f.pastIsShutOut(seq, a)

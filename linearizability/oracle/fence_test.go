@@ -22,7 +22,7 @@ func guarded(t *testing.T) (r *run, a, b *person, first, second history.Grant) {
 	return r, a, b, first, second
 }
 
-func TestFenceAcceptsWhatIsRight(t *testing.T) {
+func TestFenceAcceptsWhatIsPermission(t *testing.T) {
 	r, _, _, _, _ := guarded(t)
 	r.keeps(oracle.Fence)
 }
@@ -35,9 +35,9 @@ func TestFenceCatches(t *testing.T) {
 		"a resource that accepts the past": {func(r *run, a, _ *person, first, _ history.Grant) {
 			a.act(first, true)
 		}, "having seen floor"},
-		"a resource that refuses the present": {func(r *run, _, b *person, _, second history.Grant) {
+		"a resource that rejects the present": {func(r *run, _, b *person, _, second history.Grant) {
 			b.act(second, false)
-		}, "refuses token 2"},
+		}, "rejects token 2"},
 		"a holder that carries another floor": {func(r *run, _, b *person, _, second history.Grant) {
 			second.Floor--
 			b.act(second, true)

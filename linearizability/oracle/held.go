@@ -16,7 +16,7 @@ import (
 var Held = Oracle{history.OracleRetention, "No client gives a session, a grant or a wait up before its time.", checkHeld}
 
 // checkHeld tracks what each client must consider valid.
-func checkHeld(log *history.Log) Judgement {
+func checkHeld(log *history.Log) Assessment {
 	h := log.Header()
 	k := keeping{
 		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.RatePercent/100, requestTimeout: h.RequestTimeout,
@@ -28,10 +28,10 @@ func checkHeld(log *history.Log) Judgement {
 		k.line(l)
 	}
 	k.reportPremature()
-	return k.Judgement
+	return k.Assessment
 }
 
-// lagOf returns the longest delay between a client's answer and its record.
+// lagOf returns the longest delay between a client's response and its record.
 func lagOf(h history.Header) time.Duration {
 	if h.Target == history.TargetProcess {
 		return 250 * time.Millisecond
@@ -41,11 +41,11 @@ func lagOf(h history.Header) time.Duration {
 
 // keeping tracks what all clients must consider valid.
 type keeping struct {
-	Judgement
+	Assessment
 	lag time.Duration
 	// rate is the rate of the fastest clock, share the part of a hold that a client relies on.
 	rate, share float64
-	// requestTimeout is how long clients wait for an answer; 0 means forever.
+	// requestTimeout is how long clients wait for a response; 0 means forever.
 	requestTimeout time.Duration
 	walls          map[string]*wall
 	// lives holds the sessions according to the log, tenants the processes that use them.
@@ -116,8 +116,8 @@ func (k *keeping) line(l history.Line) {
 		case history.CommandRevocationSeen:
 			k.letGo(l.At, e.Command)
 		}
-	case history.Answer:
-		k.answered(l, e)
+	case history.Response:
+		k.responded(l, e)
 	case history.Sent:
 		k.acknowledged(l, e)
 	case history.Entry:
@@ -171,7 +171,7 @@ func (k *keeping) entry(l history.Line, e history.Entry) {
 		}
 		switch c.Kind { //nolint:exhaustive // the other changes end nothing
 		case history.ChangeSessionOpened:
-			k.life(c.Session) // its answer may arrive after a new epoch has ended it
+			k.life(c.Session) // its response may arrive after a new epoch has ended it
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
 			k.life(c.Session).over = true
 			k.leave(c.Session)

@@ -36,7 +36,7 @@ type keptGrant struct {
 	yields    map[string]time.Duration
 }
 
-// keptHold is what a client relies on because of an answer that names the log time until as the end of a hold.
+// keptHold is what a client relies on because of a response that names the log time until as the end of a hold.
 type keptHold struct {
 	validity
 	until time.Duration
@@ -65,8 +65,8 @@ func wholeOf(worker string) string {
 	return worker
 }
 
-// answered records what a client was told about its remaining holds.
-func (k *keeping) answered(l history.Line, e history.Answer) {
+// responded records what a client was told about its remaining holds.
+func (k *keeping) responded(l history.Line, e history.Response) {
 	q := k.asked[callName{e.Client, e.Call}]
 	note := func(g history.Grant, remaining time.Duration) {
 		if g.Until == 0 {
@@ -94,7 +94,7 @@ func (k *keeping) answered(l history.Line, e history.Answer) {
 	}
 }
 
-// extended drops the earlier ends of a hold. From the answer v to its extension on, a client must rely on the new end.
+// extended drops the earlier ends of a hold. From the response v to its extension on, a client must rely on the new end.
 func (k *keeping) extended(g *keptGrant, client string, v validity, until time.Duration) {
 	g.holds[client] = slices.DeleteFunc(g.holds[client], func(old keptHold) bool {
 		if old.until < until {
@@ -104,7 +104,7 @@ func (k *keeping) extended(g *keptGrant, client string, v validity, until time.D
 	})
 }
 
-// says checks an answer to the question whether a grant is held.
+// says checks a response to the question whether a grant is held.
 func (k *keeping) says(l history.Line, e history.Valid) {
 	s := k.tenants[tenant{e.Client, e.Session}]
 	g := k.grant(e.Token)
@@ -121,7 +121,7 @@ func (k *keeping) says(l history.Line, e history.Valid) {
 	v, left := k.surely(e.Client, s.grants, l.At)
 	if g.timed {
 		if len(g.holds[e.Client]) == 0 || g.extended != 0 && l.At <= g.extended+k.lag {
-			return // the client may not have processed the answer yet
+			return // the client may not have processed the response yet
 		}
 		for _, hold := range g.holds[e.Client] {
 			if rest := k.left(e.Client, hold.validity, l.At); rest < left {
@@ -129,7 +129,7 @@ func (k *keeping) says(l history.Line, e history.Valid) {
 			}
 		}
 	}
-	if left <= k.lag || !e.Held && k.excused(l, e, s, g, worker) {
+	if left <= k.lag || !e.Held && k.exempt(l, e, s, g, worker) {
 		return
 	}
 	k.checked()
@@ -144,10 +144,10 @@ func (k *keeping) says(l history.Line, e history.Valid) {
 	}
 }
 
-// excused reports whether a client may consider a grant lost although its session keeps it valid.
+// exempt reports whether a client may consider a grant lost although its session keeps it valid.
 // That is so if the client released it because of a revocation, or learns late that the grant was
 // invalid for a while.
-func (k *keeping) excused(l history.Line, e history.Valid, s *keptSession, g *keptGrant, worker string) bool {
+func (k *keeping) exempt(l history.Line, e history.Valid, s *keptSession, g *keptGrant, worker string) bool {
 	if e.Ended && (g.lapsed || s.lapsed >= g.had[worker]-k.lag) {
 		return true
 	}

@@ -15,8 +15,8 @@ func (k *keeping) letGo(at time.Duration, c history.Command) {
 	}
 }
 
-// inItsPlace checks an acquire that was refused because its owner's grant is being revoked. The
-// refusal is right if the client held the grant at any time during the call. A client that released
+// inItsPlace checks an acquire that was rejected because its owner's grant is being revoked. The
+// rejection is right if the client held the grant at any time during the call. A client that released
 // it earlier must retry until the service has learned of the release.
 func (k *keeping) inItsPlace(begun, l history.Line, c history.Call) {
 	var letGo time.Duration
@@ -32,6 +32,6 @@ func (k *keeping) inItsPlace(begun, l history.Line, c history.Call) {
 	k.checked()
 	if letGo != 0 {
 		k.broke([]uint64{begun.Seq, l.Seq},
-			"%s is refused %s because it is revoked, although its owner had let go of it at %v", c.Worker, c.Path, letGo)
+			"%s is rejected %s because it is revoked, although its owner had let go of it at %v", c.Worker, c.Path, letGo)
 	}
 }

@@ -26,7 +26,7 @@ func holder(t *testing.T, change func(c *history.Command)) (*run, *person, histo
 	return r, p, g
 }
 
-func TestHeldAcceptsWhatIsRight(t *testing.T) {
+func TestHeldAcceptsWhatIsPermission(t *testing.T) {
 	for name, happens := range map[string]func(r *run, p *person, g history.Grant){
 		"a grant that lasts as long as its session": func(_ *run, p *person, g history.Grant) { p.says(g, 4990*time.Millisecond) },
 		"doubt after the last heartbeat's time": func(_ *run, p *person, g history.Grant) {
@@ -72,9 +72,9 @@ func TestHeldAcceptsWhatIsRight(t *testing.T) {
 			p.pass(3 * time.Second)
 			p.says(g, 0)
 		},
-		"a refusal of who holds what is revoked": func(_ *run, p *person, g history.Grant) {
+		"a rejection of who holds what is revoked": func(_ *run, p *person, g history.Grant) {
 			p.commit(p.request(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))
-			p.refusedAsRevoked(g)
+			p.rejectedAsRevoked(g)
 		},
 		"the loss of a grant that is revoked before its owner hears of it": func(_ *run, p *person, g history.Grant) {
 			p.letsGo(g)
@@ -86,7 +86,7 @@ func TestHeldAcceptsWhatIsRight(t *testing.T) {
 		"the error in an abandoned session": func(_ *run, p *person, g history.Grant) {
 			p.call(history.Call{Operation: history.OpAbandonSession, Session: p.session})
 			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Path: g.Path, Token: g.Token})
-			p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrSessionExpired"})
+			p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrSessionExpired"})
 		},
 		"a context that hears late of doubt that has passed": func(_ *run, p *person, g history.Grant) {
 			p.pass(6 * time.Second)
@@ -104,7 +104,7 @@ func TestHeldAcceptsWhatIsRight(t *testing.T) {
 	}
 }
 
-// A client that is told the remaining hold twice relies on the answer that ends first by its own
+// A client that is told the remaining hold twice relies on the response that ends first by its own
 // clock, which may be fast.
 func TestHeldCountsOnTheHoldThatEndsFirstByTheClientsClock(t *testing.T) {
 	r, p, g := holder(t, func(c *history.Command) { c.Hold = 5 * time.Second })
@@ -112,7 +112,7 @@ func TestHeldCountsOnTheHoldThatEndsFirstByTheClientsClock(t *testing.T) {
 	p.beat()
 	const remaining = 1915 * time.Millisecond
 	call := p.ask(history.Command{Kind: history.CommandGetSession, Session: p.session})
-	p.record(history.Answer{
+	p.record(history.Response{
 		Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView},
 		View: history.View{Grants: []history.Grant{g}, Remaining: []time.Duration{remaining}},
 	})
@@ -132,7 +132,7 @@ func TestHeldCountsOnTheHoldThatEndsFirstAfterTheClockWasSet(t *testing.T) {
 	p.record(history.Clock{Name: p.name, By: -200 * time.Millisecond})
 	p.pass(100 * time.Millisecond)
 	call := p.ask(history.Command{Kind: history.CommandGetSession, Session: p.session})
-	p.record(history.Answer{
+	p.record(history.Response{
 		Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView},
 		View: history.View{Grants: []history.Grant{g}, Remaining: []time.Duration{3890 * time.Millisecond}},
 	})
@@ -177,7 +177,7 @@ func TestHeldCatches(t *testing.T) {
 		}, "it sends too few heartbeats"},
 		"an error that says so": {nil, func(_ *run, p *person, g history.Grant) {
 			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Path: g.Path, Token: g.Token})
-			p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrSessionExpired"})
+			p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrSessionExpired"})
 		}, "is told that session"},
 		"a client that is behind although nothing has happened": {nil, func(r *run, p *person, g history.Grant) {
 			p.pass(4500 * time.Millisecond)
@@ -199,23 +199,23 @@ func TestHeldCatches(t *testing.T) {
 			p.pass(time.Second)
 			p.says(g, 0)
 		}, "holds token 1 valid for 0s"},
-		"a refusal of who has let go of what is revoked": {nil, func(_ *run, p *person, g history.Grant) {
+		"a rejection of who has let go of what is revoked": {nil, func(_ *run, p *person, g history.Grant) {
 			p.commit(p.request(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))
 			p.ask(p.request(history.Command{Kind: history.CommandRevocationSeen, Number: 1}))
 			p.pass(10 * time.Millisecond)
-			p.refusedAsRevoked(g)
+			p.rejectedAsRevoked(g)
 		}, "although its owner had let go"},
 		"a wait that is given up early": {nil, func(_ *run, p *person, _ history.Grant) {
 			op := p.call(history.Call{Operation: history.OpAcquire, Session: p.session, Path: "/q", Wait: 3 * time.Second})
 			p.pass(time.Second)
-			p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrTimeout"})
+			p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrTimeout"})
 			p.pass(time.Second)
 			p.call(history.Call{Operation: history.OpClose})
 		}, "gives up after 1.001s, and not after 3s"},
 		"a wait without an end that has one": {nil, func(_ *run, p *person, _ history.Grant) {
 			op := p.call(history.Call{Operation: history.OpAcquire, Session: p.session, Path: "/q", Wait: -1})
 			p.pass(time.Hour)
-			p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrTimeout"})
+			p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrTimeout"})
 		}, "although it has no timeout"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -235,13 +235,13 @@ func TestWaitsEndWithTheirProcess(t *testing.T) {
 	r, p, _ := holder(t, nil)
 	op := p.call(history.Call{Operation: history.OpAcquire, Session: p.session, Path: "/q", Wait: -1})
 	p.pass(time.Second)
-	p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrTimeout"})
+	p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrTimeout"})
 	p.call(history.Call{Operation: history.OpClose})
 	r.keeps(oracle.Held)
 	require.Zero(t, oracle.Held.Check(&r.log).Broken)
 }
 
-// says records an answer to the question whether a grant is held.
+// says records a response to the question whether a grant is held.
 func (p *person) says(g history.Grant, left time.Duration) {
 	p.record(history.Valid{
 		Client: p.name, Worker: p.name + "/w1", Session: p.session,
@@ -270,9 +270,9 @@ func (p *person) letsGo(g history.Grant) {
 	p.commit(seen)
 }
 
-// refusedAsRevoked records that an acquire by the grant's owner is refused because of the
+// rejectedAsRevoked records that an acquire by the grant's owner is rejected because of the
 // revocation.
-func (p *person) refusedAsRevoked(g history.Grant) {
+func (p *person) rejectedAsRevoked(g history.Grant) {
 	op := p.call(history.Call{Operation: history.OpAcquire, Session: p.session, Owner: g.Owner, Path: g.Path, Wait: -1})
-	p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrRevoked"})
+	p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrRevoked"})
 }

@@ -9,8 +9,8 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// rule sets rules, and reports whether the service refused them.
-func (p *person) rule(c history.Command) (refused bool) {
+// rule sets rules, and reports whether the service rejected them.
+func (p *person) rule(c history.Command) (rejected bool) {
 	p.t.Helper()
 	c = p.request(c)
 	c.Kind = history.CommandSetRules
@@ -20,9 +20,9 @@ func (p *person) rule(c history.Command) (refused bool) {
 	call := p.ask(c)
 	r := p.commit(c)[0]
 	p.told(call, r)
-	if r.Kind == history.ResultRefused {
+	if r.Kind == history.ResultRejected {
 		require.Equal(p.t, history.ReasonNamespaceInUse, r.Reason)
-		p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrNamespaceInUse"})
+		p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNamespaceInUse"})
 		return true
 	}
 	p.returned(op, history.Return{Outcome: history.OutcomeOK})
@@ -75,9 +75,9 @@ func TestWitnessCatchesInNamespaces(t *testing.T) {
 			a.acquire(1, "/v/a/b", history.Exclusive)
 			b.acquireTold(5, "/v", history.Shared, ok(50, 49))
 		}, "which the log has not granted"},
-		"a neighbour that is refused": {func(_ *run, a, b *person) {
+		"a neighbour that is rejected": {func(_ *run, a, b *person) {
 			a.acquire(1, "/v/a", history.Exclusive)
-			b.acquireTold(5, "/v/ab", history.Exclusive, refused("ErrHeld"))
+			b.acquireTold(5, "/v/ab", history.Exclusive, rejected("ErrHeld"))
 		}, "no request of it that answer"},
 		"a floor that lets a part write": {func(_ *run, a, b *person) {
 			g := a.acquire(1, "/v/a", history.Exclusive)
@@ -100,7 +100,7 @@ func TestWitnessCatchesInNamespaces(t *testing.T) {
 		}, "no request of it that answer"},
 		"a namespace that nobody uses": {func(_ *run, _, b *person) {
 			op := b.call(history.Call{Operation: history.OpSetRules, Path: "/v", Hierarchy: history.Off})
-			b.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrNamespaceInUse"})
+			b.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNamespaceInUse"})
 		}, "no request of it that answer"},
 		"a low priority that goes first": {func(_ *run, a, b *person) {
 			a.rule(history.Command{Path: "/v", Policy: history.Priority})
@@ -131,7 +131,7 @@ func TestPorcupineAllowsWhatRulesOfUnknownOutcomeMayLetIn(t *testing.T) {
 	op := a.call(history.Call{Operation: history.OpSetRules, Path: "/v", Hierarchy: history.Off, Policy: history.Priority})
 	a.returned(op, history.Return{Outcome: history.OutcomeUnknown})
 	a.acquireTold(1, "/v/a", history.Exclusive, ok(50, 49))
-	b.acquireTold(5, "/v", history.Exclusive, refused("ErrHeld"))
+	b.acquireTold(5, "/v", history.Exclusive, rejected("ErrHeld"))
 	b.acquireTold(5, "/v", history.Exclusive, ok(51, 50))
 	r.keeps(oracle.Porcupine{}.Oracle())
 }

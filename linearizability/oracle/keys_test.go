@@ -52,7 +52,7 @@ func keyed(t *testing.T) (a, b *person) {
 	a.returned(a.changeKey(a.onKey(history.OpTakeKeys, time.Second), history.KeyPut, time.Second), ok(0, 0))
 	a.returned(a.onKey(history.OpReadToken, 0), ok(1, 0))
 	a.actOnKey()
-	b.returned(b.onKey(history.OpTakeKeys, time.Second), refused("ErrHeld"))
+	b.returned(b.onKey(history.OpTakeKeys, time.Second), rejected("ErrHeld"))
 	return a, b
 }
 
@@ -67,9 +67,10 @@ func TestOraclesKnowKeys(t *testing.T) {
 	a.tickAfter(time.Minute - 500*time.Millisecond)
 	take, remove := b.onKey(history.OpTakeKeys, time.Second), a.onKey(history.OpDeleteKeys, 0)
 	a.tickAfter(time.Second)
-	b.returned(take, refused("ErrHeld"))
-	a.returned(remove, refused("ErrNotHeld"))
-	for _, o := range []oracle.Oracle{oracle.Witness, oracle.Validity, oracle.Fence, oracle.Time, oracle.Rights, oracle.Porcupine{}.Oracle()} {
+	b.returned(take, rejected("ErrHeld"))
+	a.returned(remove, rejected("ErrNotHeld"))
+	for _, o := range []oracle.Oracle{oracle.Witness, oracle.Validity, oracle.Fence, oracle.Time, oracle.Permissions,
+		oracle.Porcupine{}.Oracle()} {
 		a.keeps(o)
 	}
 }
@@ -93,13 +94,13 @@ func TestOraclesCatchWrongKeys(t *testing.T) {
 		then   func(a, b *person)
 	}{
 		"an invented OK":       {oracle.Witness, "does not have that change", told(0, take, ok(0, 0))},
-		"a free key is taken":  {oracle.Witness, "free all the time", told(time.Second, take, refused("ErrHeld"))},
-		"an own key is gone":   {oracle.Witness, "that value all the time", told(0, remove, refused("ErrNotHeld"))},
+		"a free key is taken":  {oracle.Witness, "free all the time", told(time.Second, take, rejected("ErrHeld"))},
+		"an own key is gone":   {oracle.Witness, "that value all the time", told(0, remove, rejected("ErrNotHeld"))},
 		"an old token":         {oracle.Witness, "did not have that token", oldToken},
 		"tokens without order": {oracle.Porcupine{}.Oracle(), "cannot be true", oldToken},
 		"nobody has asked":     {oracle.Witness, "no client has sent", func(a, _ *person) { a.changeKey(99, history.KeyDelete, 0) }},
 		"an error without a cause": {
-			oracle.Witness, "is valid", told(0, take, history.Return{Outcome: history.OutcomeRefused, Detail: "ERR syntax error"}),
+			oracle.Witness, "is valid", told(0, take, history.Return{Outcome: history.OutcomeRejected, Detail: "ERR syntax error"}),
 		},
 		"another TTL": {oracle.Witness, "something else", func(a, _ *person) {
 			a.changeKey(a.onKey(hold, ttl), history.KeyHold, 0)
@@ -118,10 +119,10 @@ func TestOraclesCatchWrongKeys(t *testing.T) {
 			a.changeKey(a.changeKey(a.onKey(hold, ttl), history.KeyHold, ttl), history.KeyHold, ttl)
 		}},
 		"an effect before LOADING": {oracle.Witness, "executes", func(a, _ *person) {
-			a.returned(a.changeKey(a.onKey(remove, 0), history.KeyDelete, 0), refused(""))
+			a.returned(a.changeKey(a.onKey(remove, 0), history.KeyDelete, 0), rejected(""))
 		}},
 		"an effect after LOADING": {oracle.Witness, "executes", func(a, _ *person) {
-			a.returned(a.onKey(remove, 0), refused(""))
+			a.returned(a.onKey(remove, 0), rejected(""))
 			a.changeKey(a.ops, history.KeyDelete, 0)
 		}},
 		"an end that was removed": {oracle.Time, "although it had none", func(a, _ *person) {
@@ -129,7 +130,7 @@ func TestOraclesCatchWrongKeys(t *testing.T) {
 			a.tickAfter(time.Second)
 			changed(a.run, history.ChangeExtended, func(e *history.Entry, i int) { e.Changes[i].Until = 0 })
 		}},
-		"a forbidden key": {oracle.Rights, "lacks the right", func(a, _ *person) {
+		"a forbidden key": {oracle.Permissions, "lacks the permission", func(a, _ *person) {
 			changed(a.run, history.ChangeGranted, func(e *history.Entry, _ int) { e.Commands[0].Principal = "stranger" })
 		}},
 	} {

@@ -10,7 +10,7 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// onLease sends a command about the lease of /x with a secret, as a caller of the HTTP API: no answer is recorded.
+// onLease sends a command about the lease of /x with a secret, as a caller of the HTTP API: no response is recorded.
 func (p *person) onLease(operation history.Operation, secret string, c history.Command) history.Grant {
 	c.SecretHash = strings.Repeat(secret, 64)
 	op := p.call(history.Call{Operation: operation, SecretHash: c.SecretHash, Path: "/x", Mode: c.Mode, Token: c.Token})
@@ -57,7 +57,7 @@ func TestOraclesKnowLeases(t *testing.T) {
 	r.pass(55 * time.Second)
 	r.tick()
 	for _, o := range []oracle.Oracle{
-		oracle.Witness, oracle.Validity, oracle.Held, oracle.Fence, oracle.Time, oracle.Rights, oracle.Porcupine{}.Oracle(),
+		oracle.Witness, oracle.Validity, oracle.Held, oracle.Fence, oracle.Time, oracle.Permissions, oracle.Porcupine{}.Oracle(),
 	} {
 		r.keeps(o)
 	}
@@ -135,10 +135,10 @@ func TestOraclesCatchWrongLeases(t *testing.T) {
 		"no margin for clocks":  {oracle.Validity, "is certain for at most", relies(996 * time.Millisecond)},
 		"half of the validity":  {oracle.Held, "and must for", relies(490 * time.Millisecond)},
 		"another floor":         {oracle.Witness, "no request with its secret", told(ok(2, 0))},
-		"an invented timeout":   {oracle.Witness, "no request with its secret", told(refused("ErrTimeout"))},
+		"an invented timeout":   {oracle.Witness, "no request with its secret", told(rejected("ErrTimeout"))},
 		"a released token":      {oracle.Porcupine{}.Oracle(), "cannot be true", told(ok(1, 0))},
-		"a forbidden lease":     {oracle.Rights, "lacks the right", byStranger(history.CommandAcquireLease)},
-		"a forbidden extension": {oracle.Rights, "lacks the right", byStranger(history.CommandExtendLease)},
+		"a forbidden lease":     {oracle.Permissions, "lacks the permission", byStranger(history.CommandAcquireLease)},
+		"a forbidden extension": {oracle.Permissions, "lacks the permission", byStranger(history.CommandExtendLease)},
 		"another TTL in the log": {oracle.Witness, "no client has sent", func(r *run) {
 			spoil(r, 0, func(e *history.Request) bool { e.Command.Hold *= 2; return e.Command.Hold != 0 })
 		}},

@@ -18,7 +18,7 @@ var Live = Oracle{
 }
 
 // checkLive looks for unfinished work of the core when everything should have ended.
-func checkLive(log *history.Log) Judgement {
+func checkLive(log *history.Log) Assessment {
 	l := living{open: map[uint64]opened{}, granted: map[string]history.Line{}}
 	for _, line := range log.Lines {
 		switch e := line.Event.(type) {
@@ -33,11 +33,11 @@ func checkLive(log *history.Log) Judgement {
 			l.phase(line, e)
 		}
 	}
-	return l.Judgement
+	return l.Assessment
 }
 
 type living struct {
-	Judgement
+	Assessment
 	// open holds the operations that have not returned.
 	open map[uint64]opened
 	// core is the healed core, healed the event of its healing.

@@ -17,7 +17,7 @@ var One = Oracle{
 }
 
 // checkOne tracks the contents of disks and the actions of their nodes.
-func checkOne(log *history.Log) Judgement {
+func checkOne(log *history.Log) Assessment {
 	o := ones{
 		members: log.Header().Nodes, disks: map[string]contents{}, asked: map[request]uint64{}, terms: map[uint64]termOf{},
 	}
@@ -46,11 +46,11 @@ func checkOne(log *history.Log) Judgement {
 	for _, a := range o.applied {
 		o.sameEntry(a)
 	}
-	return o.Judgement
+	return o.Assessment
 }
 
 type ones struct {
-	Judgement
+	Assessment
 	// members holds all nodes of the cluster, including those added later.
 	members []string
 	// voters is the latest configuration. If the history has none, all nodes count as voters.

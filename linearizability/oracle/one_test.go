@@ -20,10 +20,10 @@ func three(t *testing.T) *run {
 	return r
 }
 
-func TestOneAcceptsWhatIsRight(t *testing.T) {
+func TestOneAcceptsWhatIsPermission(t *testing.T) {
 	r := three(t)
 	c := r.join("c1")
-	// A minority is wiped, refused, and replaced.
+	// A minority is wiped, rejected, and replaced.
 	r.record(history.Disk{Name: "n3", Holds: history.HoldsNothing})
 	c.acquire(1, "/x", history.Exclusive)
 	r.record(history.Disk{Name: "n3", Holds: history.HoldsOwn})

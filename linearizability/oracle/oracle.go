@@ -13,11 +13,11 @@ type Oracle struct {
 	// Name is one of history.Oracles. Claim states the promise in one sentence.
 	Name, Claim string
 	// Check looks for violations of the promise. It does not modify the history.
-	Check func(log *history.Log) Judgement
+	Check func(log *history.Log) Assessment
 }
 
-// Judgement is the result of an oracle for one history.
-type Judgement struct {
+// Assessment is the result of an oracle for one history.
+type Assessment struct {
 	// Checks counts comparisons that could have failed. If it is 0, the result is vacuous: it does
 	// not show that the promise was kept.
 	Checks uint64 `json:"checks"`
@@ -33,16 +33,16 @@ type Judgement struct {
 const MaxFindings = 10
 
 // OK reports whether the oracle compared something and found nothing.
-func (v Judgement) OK() bool { return v.Broken == 0 && v.Checks > 0 }
+func (v Assessment) OK() bool { return v.Broken == 0 && v.Checks > 0 }
 
 // Vacuous reports whether there was nothing to check.
-func (v Judgement) Vacuous() bool { return v.Checks == 0 && v.Broken == 0 }
+func (v Assessment) Vacuous() bool { return v.Checks == 0 && v.Broken == 0 }
 
 // checked counts a comparison.
-func (v *Judgement) checked() { v.Checks++ }
+func (v *Assessment) checked() { v.Checks++ }
 
 // broke records a violation.
-func (v *Judgement) broke(seqs []uint64, format string, args ...any) {
+func (v *Assessment) broke(seqs []uint64, format string, args ...any) {
 	v.Broken++
 	if len(v.Findings) < MaxFindings {
 		v.Findings = append(v.Findings, history.Finding{Says: fmt.Sprintf(format, args...), Seqs: seqs})
@@ -50,7 +50,7 @@ func (v *Judgement) broke(seqs []uint64, format string, args ...any) {
 }
 
 // undecided records that a search for an order was given up.
-func (v *Judgement) undecided(steps int, operations string, args ...any) {
+func (v *Assessment) undecided(steps int, operations string, args ...any) {
 	v.Broken++
 	says := fmt.Sprintf("whether the %s have an order could not be decided in %d steps", fmt.Sprintf(operations, args...), steps)
 	v.Findings = append(v.Findings, history.Finding{Says: says, Undecided: true})
@@ -73,5 +73,5 @@ func All() []Oracle { return Within(0) }
 
 // Within returns the same oracles with a limit of steps for each search; 0 means DefaultSteps.
 func Within(steps int) []Oracle {
-	return []Oracle{Porcupine{steps}.Oracle(), Witness, Validity, Held, Fence, Time, Watch, Rights, One, Steady, Live}
+	return []Oracle{Porcupine{steps}.Oracle(), Witness, Validity, Held, Fence, Time, Watch, Permissions, One, Steady, Live}
 }

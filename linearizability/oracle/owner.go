@@ -45,13 +45,13 @@ func (o owners) ofSlot(namespace string, slot int) (names []string) {
 }
 
 type ownership struct {
-	Judgement
+	Assessment
 	owners
 	// busy has the grants, waiters and lock delays of each cluster.
 	busy map[string][]granting
 }
 
-func checkOwner(log *history.Log) Judgement {
+func checkOwner(log *history.Log) Assessment {
 	o := ownership{owners: owners{}, busy: map[string][]granting{}}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
@@ -69,7 +69,7 @@ func checkOwner(log *history.Log) Judgement {
 			}
 		}
 	}
-	return o.Judgement
+	return o.Assessment
 }
 
 func (o *ownership) entry(l history.Line, e history.Entry) {

@@ -36,8 +36,8 @@ func (p Porcupine) Oracle() Oracle {
 }
 
 // Check searches for an order of the operations on each object.
-func (p Porcupine) Check(log *history.Log) Judgement {
-	var v Judgement
+func (p Porcupine) Check(log *history.Log) Assessment {
+	var v Assessment
 	for _, o := range objectsOf(log) {
 		v.Checks += uint64(len(o.ops))
 		switch p.search(o) {
@@ -171,7 +171,7 @@ func objectsOf(log *history.Log) []object {
 		}
 	}
 	var objects []object
-	hidden := setsRights(log)
+	hidden := setsPermissions(log)
 	lost, losses := lostGrantsOf(log), lossesOf(log)
 	for _, path := range slices.Sorted(maps.Keys(byPath)) {
 		objects = append(objects, locksOf(path, withoutLost(byPath[path], lost))...)

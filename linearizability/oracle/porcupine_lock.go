@@ -10,8 +10,8 @@ import (
 
 // mutex is the model of a lock: flat, exclusive, reentrant, with fencing tokens.
 //
-// It has no queue, no other modes, no hierarchy and no clock. So it cannot tell whether a refusal is
-// right, or whether a grant was lost too early. Witness and Time check that, with the log.
+// It has no queue, no other modes, no hierarchy and no clock. So it cannot tell whether a rejection is
+// permission, or whether a grant was lost too early. Witness and Time check that, with the log.
 type mutex struct {
 	// token belongs to the latest grant. count is how often its owner holds it; 0 means that the lock is free.
 	token uint64

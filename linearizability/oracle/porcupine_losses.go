@@ -47,7 +47,7 @@ func (all copies) follow(l history.Line) (givesLost bool) {
 			if c.Kind == history.CommandCopyValues {
 				all[c.Number] = copied{target: l.Cluster}
 			}
-			givesLost = givesLost || c.Kind == history.CommandGiveRange && all[c.Number].lost
+			givesLost = givesLost || c.Kind == history.CommandTransferRange && all[c.Number].lost
 		}
 	}
 	return givesLost

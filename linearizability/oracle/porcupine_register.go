@@ -40,11 +40,11 @@ type registerOp struct {
 type registerVerb string
 
 const (
-	reads     registerVerb = "reads"
-	writes    registerVerb = "writes"
-	mayWrite  registerVerb = "may write"
-	isRefused registerVerb = "is refused to write"
-	loses     registerVerb = "loses its data, and has an earlier value or"
+	reads      registerVerb = "reads"
+	writes     registerVerb = "writes"
+	mayWrite   registerVerb = "may write"
+	isRejected registerVerb = "is refused to write"
+	loses      registerVerb = "loses its data, and has an earlier value or"
 )
 
 func (r register) step(op registerOp) (next register, ok bool) {
@@ -68,7 +68,7 @@ func (r register) step(op registerOp) (next register, ok bool) {
 	case loses:
 		r.lost = true
 		return r, true
-	case isRefused:
+	case isRejected:
 		return r, op.expected != r.value.version || r.value.ephemeral || r.unseen > 0 || r.lost
 	}
 	return r, false
@@ -129,8 +129,8 @@ func registerOf(path string, ops []operation, hidden bool) object {
 		case op.succeeded():
 			in.verb = writes
 		case op.result.Error == "ErrValueChanged":
-			in.verb = isRefused
-		case op.result.Outcome == history.OutcomeRefused:
+			in.verb = isRejected
+		case op.result.Outcome == history.OutcomeRejected:
 			continue // it had no effect
 		default:
 			in.verb, op.ended = mayWrite, op.seq
@@ -140,8 +140,8 @@ func registerOf(path string, ops []operation, hidden bool) object {
 	return o
 }
 
-// setsRights reports whether a client asked for an access control list, which may hide values from readers.
-func setsRights(log *history.Log) bool {
+// setsPermissions reports whether a client asked for an access control list, which may hide values from readers.
+func setsPermissions(log *history.Log) bool {
 	return slices.ContainsFunc(log.Lines, func(l history.Line) bool {
 		e, is := l.Event.(history.Request)
 		return is && e.Command.Kind == history.CommandSetACL

@@ -22,8 +22,8 @@ func ok(token, floor uint64) history.Return {
 	return history.Return{Outcome: history.OutcomeOK, Token: token, Floor: floor}
 }
 
-func refused(sentinel string) history.Return {
-	return history.Return{Outcome: history.OutcomeRefused, Error: sentinel}
+func rejected(sentinel string) history.Return {
+	return history.Return{Outcome: history.OutcomeRejected, Error: sentinel}
 }
 
 func (p *person) releaseTold(owner uint64, path string, token uint64, e history.Return) {
@@ -141,8 +141,8 @@ func unknown(_ *run, a, b *person) {
 	call := a.ask(c)
 	a.told(call, history.Result{Kind: history.ResultQueued, Waiter: 9})
 	a.returned(op, history.Return{Outcome: history.OutcomeUnknown, Error: "ErrUnavailable"})
-	b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))
-	b.acquireTold(3, "/p", history.Shared, refused("ErrHeld"))
+	b.acquireTold(1, "/p", history.Exclusive, rejected("ErrHeld"))
+	b.acquireTold(3, "/p", history.Shared, rejected("ErrHeld"))
 }
 
 func TestPorcupineAllowsWhatNobodyCanKnow(t *testing.T) {
@@ -152,19 +152,19 @@ func TestPorcupineAllowsWhatNobodyCanKnow(t *testing.T) {
 			c := a.request(acquireOf(1, "/p", history.Exclusive, -1))
 			a.call(callOf(c))
 			a.ask(c)
-			b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))
+			b.acquireTold(1, "/p", history.Exclusive, rejected("ErrHeld"))
 		},
 		"a release of unknown outcome": func(_ *run, a, b *person) {
 			g := a.acquire(1, "/p", history.Exclusive)
 			a.releaseTold(1, "/p", g.Token, history.Return{Outcome: history.OutcomeUnknown})
-			b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))
+			b.acquireTold(1, "/p", history.Exclusive, rejected("ErrHeld"))
 			b.acquireTold(2, "/p", history.Exclusive, ok(50, 49))
 		},
 		"an expiry at its time": func(r *run, a, b *person) {
 			a.acquire(1, "/p", history.Exclusive)
 			a.beat()
 			r.pass(ttl)
-			b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))
+			b.acquireTold(1, "/p", history.Exclusive, rejected("ErrHeld"))
 			b.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
 		},
 		"a lock-delay that has passed": func(r *run, a, b *person) {
@@ -197,11 +197,11 @@ func TestPorcupineAllowsWhatNobodyCanKnow(t *testing.T) {
 			withdrawal := a.request(history.Command{Kind: history.CommandCancel, Target: c.Sequence})
 			withdrawal.AckedThrough = c.AckedThrough
 			call := a.ask(withdrawal)
-			answer := a.commit(withdrawal)[0]
-			require.Equal(r.t, history.CancelWasLost, answer.Cancel)
-			a.told(call, answer)
-			a.returned(op, refused("ErrTimeout"))
-			b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))
+			response := a.commit(withdrawal)[0]
+			require.Equal(r.t, history.CancelWasLost, response.Cancel)
+			a.told(call, response)
+			a.returned(op, rejected("ErrTimeout"))
+			b.acquireTold(1, "/p", history.Exclusive, rejected("ErrHeld"))
 		},
 		"a cancellation that comes when its client has heard of the grant": func(r *run, a, b *person) {
 			g := b.acquire(1, "/p", history.Exclusive)
@@ -210,12 +210,12 @@ func TestPorcupineAllowsWhatNobodyCanKnow(t *testing.T) {
 			withdrawal := a.request(history.Command{Kind: history.CommandCancel, Target: late.command.Sequence})
 			withdrawal.AckedThrough, withdrawal.SeenThrough = late.command.AckedThrough, history.Position{Index: r.index, N: ^uint32(0)}
 			call := a.ask(withdrawal)
-			answer := a.commit(withdrawal)[0]
-			require.Equal(r.t, history.CancelWasEnded, answer.Cancel)
-			a.told(call, answer)
+			response := a.commit(withdrawal)[0]
+			require.Equal(r.t, history.CancelWasEnded, response.Cancel)
+			a.told(call, response)
 			b.list("/p")
 			a.commit(a.request(history.Command{Kind: history.CommandRelease, Owner: 2, Path: "/p", Token: g.Token + 1}))
-			a.returned(late.op, refused("ErrTimeout"))
+			a.returned(late.op, rejected("ErrTimeout"))
 			b.acquire(1, "/p", history.Exclusive)
 		},
 		"an acquisition that its caller was not told of": func(_ *run, a, _ *person) {
@@ -238,7 +238,7 @@ func TestPorcupineAllowsWhatNobodyCanKnow(t *testing.T) {
 		"operations at the same time": func(_ *run, a, b *person) {
 			g := a.acquire(1, "/p", history.Exclusive)
 			releasing := a.call(history.Call{Operation: history.OpRelease, Session: a.session, Owner: 1, Path: "/p", Token: g.Token})
-			b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))
+			b.acquireTold(1, "/p", history.Exclusive, rejected("ErrHeld"))
 			b.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
 			a.returned(releasing, history.Return{Outcome: history.OutcomeOK})
 		},

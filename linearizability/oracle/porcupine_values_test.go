@@ -10,7 +10,7 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// set writes a value and returns the answer. The write requires the given version unless that is
+// set writes a value and returns the response. The write requires the given version unless that is
 // negative.
 func (p *person) set(path, data string, version int) history.Result {
 	p.t.Helper()
@@ -27,7 +27,7 @@ func (p *person) set(path, data string, version int) history.Result {
 	p.told(call, r)
 	if r.Kind != history.ResultValueSet {
 		require.Equal(p.t, history.ReasonVersion, r.Reason)
-		p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrValueChanged"})
+		p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrValueChanged"})
 		return r
 	}
 	p.returned(op, history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: data, Version: r.Version}})
@@ -67,7 +67,7 @@ func TestPorcupineAllowsOnlyValuesWithACause(t *testing.T) {
 	unknownWrite := func(p *person) {
 		p.returned(p.call(history.Call{Operation: history.OpSetValue, Path: "/x", Data: "two"}), history.Return{Outcome: history.OutcomeUnknown})
 	}
-	rights := func(p *person) { p.ask(history.Command{Kind: history.CommandSetACL}) }
+	permissions := func(p *person) { p.ask(history.Command{Kind: history.CommandSetACL}) }
 	ephemeral := history.Value{Data: "one", Version: 5, Grant: 4}
 	for name, c := range map[string]struct {
 		written history.Value
@@ -75,14 +75,14 @@ func TestPorcupineAllowsOnlyValuesWithACause(t *testing.T) {
 		read    []history.Value
 		right   bool
 	}{
-		"a value ends with its grant":       {ephemeral, nothing, []history.Value{ephemeral, none}, true},
-		"it comes back":                     {ephemeral, nothing, []history.Value{none, ephemeral}, false},
-		"another value ends":                {first, nothing, []history.Value{none}, false},
-		"nobody has written it":             {first, nothing, []history.Value{newer}, false},
-		"an unknown write takes effect":     {first, unknownWrite, []history.Value{first, newer}, true},
-		"it is undone":                      {first, unknownWrite, []history.Value{newer, first}, false},
-		"it takes effect twice":             {first, unknownWrite, []history.Value{newer, {Data: "two", Version: 10}}, false},
-		"rights hide the value for a while": {first, rights, []history.Value{none, first}, true},
+		"a value ends with its grant":            {ephemeral, nothing, []history.Value{ephemeral, none}, true},
+		"it comes back":                          {ephemeral, nothing, []history.Value{none, ephemeral}, false},
+		"another value ends":                     {first, nothing, []history.Value{none}, false},
+		"nobody has written it":                  {first, nothing, []history.Value{newer}, false},
+		"an unknown write takes effect":          {first, unknownWrite, []history.Value{first, newer}, true},
+		"it is undone":                           {first, unknownWrite, []history.Value{newer, first}, false},
+		"it takes effect twice":                  {first, unknownWrite, []history.Value{newer, {Data: "two", Version: 10}}, false},
+		"permissions hide the value for a while": {first, permissions, []history.Value{none, first}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRun(t)
@@ -114,10 +114,10 @@ func TestPorcupineCatchesWrongValues(t *testing.T) {
 				return was
 			})
 		},
-		"a fresh version is refused": func(r *run) {
+		"a fresh version is rejected": func(r *run) {
 			spoil(r, 0, func(e *history.Return) bool {
 				was := e.Value.Data == "two"
-				e.Error, e.Outcome, e.Value = "ErrValueChanged", history.OutcomeRefused, history.Value{}
+				e.Error, e.Outcome, e.Value = "ErrValueChanged", history.OutcomeRejected, history.Value{}
 				return was
 			})
 		},
@@ -131,13 +131,13 @@ func TestPorcupineCatchesWrongValues(t *testing.T) {
 }
 
 func TestPorcupineJudgesCachedReads(t *testing.T) {
-	findings := func(bound time.Duration, answers ...string) int {
+	findings := func(bound time.Duration, responses ...string) int {
 		r := newRun(t)
 		a, b := r.join("c1"), r.join("c2")
 		versions := map[string]uint64{"old": a.set("/x", "old", -1).Version}
 		versions["new"] = a.set("/x", "new", -1).Version
 		a.set("/x", "newest", -1)
-		for _, data := range answers {
+		for _, data := range responses {
 			r.pass(time.Second)
 			op := b.call(history.Call{Operation: history.OpReadValue, Path: "/x", Cached: true, Stale: bound})
 			b.returned(op, history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: data, Version: versions[data]}})

@@ -128,7 +128,7 @@ func (p *person) again(call uint64, attempt uint32, c history.Command) {
 func (p *person) told(call uint64, r history.Result) { p.toldOf(call, 1, r) }
 
 func (p *person) toldOf(call uint64, attempt uint32, r history.Result) {
-	p.record(history.Answer{Client: p.name, Call: call, Attempt: attempt, Node: "n1", Result: r})
+	p.record(history.Response{Client: p.name, Call: call, Attempt: attempt, Node: "n1", Result: r})
 }
 
 // beat records an acknowledged heartbeat.
@@ -228,7 +228,7 @@ func (p *person) try(owner uint64, path string, m history.Mode) {
 	r := p.commit(c)[0]
 	require.Equal(p.t, history.ReasonHeld, r.Reason)
 	p.told(call, r)
-	p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrHeld"})
+	p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrHeld"})
 }
 
 func (p *person) release(g history.Grant) {
@@ -267,12 +267,12 @@ func (p *person) validate(g history.Grant) {
 	call := p.ask(history.Command{Kind: history.CommandValidate, Session: p.session, Owner: g.Owner, Path: g.Path, Token: g.Token})
 	now, stands := p.service.Validate(p.session, g.Owner, g.Path, g.Token)
 	v := history.View{Position: history.Position{Index: p.index, N: ^uint32(0)}, Linearizable: true, Held: stands}
-	e := history.Return{Outcome: history.OutcomeRefused, Error: "ErrNotHeld"}
+	e := history.Return{Outcome: history.OutcomeRejected, Error: "ErrNotHeld"}
 	if stands {
 		v.Grants, v.Remaining = []history.Grant{now}, []time.Duration{0}
 		e = history.Return{Outcome: history.OutcomeOK, View: history.View{Held: true}}
 	}
-	p.record(history.Answer{Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
+	p.record(history.Response{Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
 	p.returned(op, e)
 }
 
@@ -282,7 +282,7 @@ func (p *person) list(prefix string) {
 	call := p.ask(history.Command{Kind: history.CommandListLocks, Path: prefix, Limit: 1000})
 	locks, more := p.service.For(p.name).Locks(prefix, "", 1000)
 	v := history.View{Position: history.Position{Index: p.index, N: ^uint32(0)}, Linearizable: true, Locks: locks, More: more}
-	p.record(history.Answer{Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
+	p.record(history.Response{Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
 	p.returned(op, history.Return{Outcome: history.OutcomeOK, View: v})
 }
 

@@ -79,7 +79,7 @@ func (p *person) tryAll(c history.Command) {
 	r := p.commit(c)[0]
 	require.Equal(p.t, history.ReasonHeld, r.Reason)
 	p.told(call, r)
-	p.returned(op, refused("ErrHeld"))
+	p.returned(op, rejected("ErrHeld"))
 }
 
 // gotAll returns the grants of a waiter for several locks.
@@ -107,11 +107,11 @@ func TestSeveralLocksAtOnceAreJudged(t *testing.T) {
 }
 
 // A deadlock ends a wait for two locks of one namespace. The request leaves both queues at once.
-func TestRefusedWaitForSeveralLocksHasAnOrder(t *testing.T) {
+func TestRejectedWaitForSeveralLocksHasAnOrder(t *testing.T) {
 	r, a, b := atOnce(t)
 	g := a.acquire(5, "/t/c", history.Exclusive)
 	w := b.queueAs(together(acquireOf(5, "/t/c", history.Exclusive, -1), exclusively("/t/d")))
-	b.returned(w.op, refused("ErrDeadlock"))
+	b.returned(w.op, rejected("ErrDeadlock"))
 	a.release(g)
 	r.keeps(oracle.Porcupine{}.Oracle())
 }
@@ -135,9 +135,9 @@ func TestWitnessCatchesSeveralLocks(t *testing.T) {
 			a.release(first)
 			b.returned(op, toldAll(b.session, []history.Grant{{Token: 50, Floor: 49}, {Token: 51, Floor: 49}}))
 		}, "which the log has not granted"},
-		"refused though all are free": {func(_ *run, _, b *person) {
+		"rejected though all are free": {func(_ *run, _, b *person) {
 			op := b.call(callOf(b.request(together(acquireOf(5, "/w/a", history.Exclusive, 0), exclusively("/w/b")))))
-			b.returned(op, refused("ErrHeld"))
+			b.returned(op, rejected("ErrHeld"))
 		}, "no request of it that answer"},
 		"somebody who passes them": {func(_ *run, a, b *person) {
 			a.acquire(5, "/w/a", history.Exclusive)

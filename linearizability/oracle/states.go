@@ -7,12 +7,12 @@ import "lockstep/linearizability/history"
 var States = Oracle{history.OracleReplicaState, "Nodes report the same state at the same log index.", checkStates}
 
 // checkStates compares the digests at each index with the first one reported.
-func checkStates(log *history.Log) Judgement {
+func checkStates(log *history.Log) Assessment {
 	type first struct {
 		seq          uint64
 		node, digest string
 	}
-	var v Judgement
+	var v Assessment
 	told := map[uint64]first{}
 	for _, l := range log.Lines {
 		e, is := l.Event.(history.Applied)

@@ -23,19 +23,19 @@ const (
 )
 
 // checkSteady looks for a cause of each new leadership, and for the result of each transfer.
-func checkSteady(log *history.Log) Judgement {
+func checkSteady(log *history.Log) Assessment {
 	s := steadiness{follows: map[string]bool{}}
 	if log.Header().Target == history.TargetProcess {
-		return s.Judgement // a busy machine stalls real processes without a fault
+		return s.Assessment // a busy machine stalls real processes without a fault
 	}
 	for _, l := range log.Lines {
 		s.line(l)
 	}
-	return s.Judgement
+	return s.Assessment
 }
 
 type steadiness struct {
-	Judgement
+	Assessment
 	health
 	leader string
 	// follows holds the members that have been in touch with this leader. Any other one may bring a later term from the election.

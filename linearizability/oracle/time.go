@@ -18,12 +18,12 @@ var Time = Oracle{history.OracleDeadlines, "No session, hold, wait or lock-delay
 	"and what is due fires, also under changes of leader.", checkTime}
 
 // checkTime tracks deadlines through the log.
-func checkTime(log *history.Log) Judgement {
+func checkTime(log *history.Log) Assessment {
 	t := times{
 		rate: 1 + drift(log.Header()), alive: map[uint64]heard{}, until: map[uint64]deadline{}, waits: map[uint64]deadline{},
 		lockDelays: map[uint64]deadline{}, sent: map[request]time.Duration{}, places: map[uint64]deadline{},
 	}
-	d, s := newDelays(log, &t.Judgement), newSilences(log, &t.Judgement)
+	d, s := newDelays(log, &t.Assessment), newSilences(log, &t.Assessment)
 	d.limit = int(cmp.Or(log.Header().Limits.DuePerEntry, model.DefaultLimits().DuePerEntry))
 	if moves := log.Header().Limits.MovesPerEntry; moves != 0 && moves < model.DefaultLimits().MovesPerEntry {
 		d.limit = 1 // a single deadline can take all moves of its entry; the reference-model oracle counts them
@@ -50,11 +50,11 @@ func checkTime(log *history.Log) Judgement {
 		}
 		s.line(l)
 	}
-	return t.Judgement
+	return t.Assessment
 }
 
 type times struct {
-	Judgement
+	Assessment
 	// rate is the rate of the fastest clock.
 	rate       float64
 	alive      map[uint64]heard
@@ -175,7 +175,7 @@ func (t *times) change(l history.Line, e history.Entry, c history.Change) {
 	case history.ChangeClosed:
 		t.lockDelays[c.Token] = deadline{l.Seq, c.Until}
 	case history.ChangeGrantEnded:
-		if c.Reason == history.EndHoldEnded {
+		if c.Reason == history.EndHoldExpired {
 			t.due(l, e, "a hold of "+c.Path, t.until[c.Token])
 		}
 	case history.ChangeWaitEnded:

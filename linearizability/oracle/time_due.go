@@ -12,7 +12,7 @@ import (
 // delays tracks lock delays and deadlines through the log. It takes the length of a lock delay from
 // the request, not from what the service says it has set.
 type delays struct {
-	*Judgement
+	*Assessment
 	limit int
 	now   time.Duration
 	// byToken and byWaiter hold the requested lock delays.
@@ -33,9 +33,9 @@ type deadGrant struct {
 	until      time.Duration
 }
 
-func newDelays(log *history.Log, v *Judgement) *delays {
+func newDelays(log *history.Log, v *Assessment) *delays {
 	return &delays{
-		Judgement: v, byToken: map[uint64]time.Duration{}, byWaiter: map[uint64]time.Duration{}, keys: keysOf(log),
+		Assessment: v, byToken: map[uint64]time.Duration{}, byWaiter: map[uint64]time.Duration{}, keys: keysOf(log),
 		closed: map[string][]deadGrant{}, current: map[deadlineName]time.Duration{},
 	}
 }
@@ -112,7 +112,7 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 	case history.ChangeGrantEnded:
 		delete(d.current, deadlineName{holds, c.Token})
 		d.ended(l, c)
-		return c.Reason == history.EndHoldEnded || c.Reason == history.EndAbandoned
+		return c.Reason == history.EndHoldExpired || c.Reason == history.EndAbandoned
 	case history.ChangeClosed:
 		d.expect(deadlineName{closings, c.Token}, c.Until, l.Seq)
 	case history.ChangeReopened:
@@ -127,7 +127,7 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 // ended checks that an ungraceful end closes the lock for as long as the request asked.
 func (d *delays) ended(l history.Line, c history.Change) {
 	delay := d.byToken[c.Token]
-	if delay > 0 && (c.Reason == history.EndSessionExpired || c.Reason == history.EndHoldEnded || c.Reason == history.EndBroken) {
+	if delay > 0 && (c.Reason == history.EndSessionExpired || c.Reason == history.EndHoldExpired || c.Reason == history.EndBroken) {
 		d.closed[c.Path] = append(d.closed[c.Path], deadGrant{l.Seq, c.Token, c.Mode, d.now + delay})
 	}
 }

@@ -18,7 +18,7 @@ const silenceMargin = 3 * time.Second
 // second each. Silence therefore also counts across changes of leader, and the session must expire
 // eventually.
 type silences struct {
-	*Judgement
+	*Assessment
 	// slowest is the rate of the slowest clock.
 	slowest float64
 	// exact means that the history has the impairments of its faults.
@@ -46,9 +46,9 @@ type silent struct {
 	told               bool
 }
 
-func newSilences(log *history.Log, v *Judgement) *silences {
+func newSilences(log *history.Log, v *Assessment) *silences {
 	return &silences{
-		Judgement: v, slowest: 1 - drift(log.Header()), exact: log.Header().Target != history.TargetProcess, nodes: log.Header().Nodes,
+		Assessment: v, slowest: 1 - drift(log.Header()), exact: log.Header().Target != history.TargetProcess, nodes: log.Header().Nodes,
 		owners: map[uint64]map[string]bool{}, sessions: map[uint64]*silent{}, grants: map[uint64]int{},
 	}
 }

@@ -16,8 +16,8 @@ var Validity = Oracle{history.OracleExclusion, "No two clients consider incompat
 	"and nobody considers a grant valid that is over.", checkValidity}
 
 // checkValidity looks for overlaps.
-func checkValidity(log *history.Log) Judgement {
-	var v Judgement
+func checkValidity(log *history.Log) Assessment {
+	var v Assessment
 	bound := log.Header().DriftPercent <= log.Header().RatePercent
 	for _, o := range overlaps(log, &v) {
 		if bound {
@@ -33,7 +33,7 @@ func checkValidity(log *history.Log) Judgement {
 }
 
 // checkValidityAcross checks each log of a federation, and looks for overlaps in the whole history.
-func checkValidityAcross(log *history.Log) Judgement {
+func checkValidityAcross(log *history.Log) Assessment {
 	v := forEachLog(Validity).Check(log)
 	if v.Broken == 0 && log.Header().DriftPercent <= log.Header().RatePercent {
 		for _, o := range overlaps(log, &v) {
@@ -45,7 +45,7 @@ func checkValidityAcross(log *history.Log) Judgement {
 
 // Overlaps counts the pairs of incompatible grants whose validity overlaps, whether or not clock
 // rates were within the bound.
-func Overlaps(log *history.Log) int { return len(overlaps(log, new(Judgement))) }
+func Overlaps(log *history.Log) int { return len(overlaps(log, new(Assessment))) }
 
 // grantID identifies a grant by its owner and token.
 type grantID struct {
@@ -141,7 +141,7 @@ func Validities(log *history.Log) []*Valid {
 }
 
 // overlaps finds overlapping intervals on locks that can conflict.
-func overlaps(log *history.Log, v *Judgement) []overlap {
+func overlaps(log *history.Log, v *Assessment) []overlap {
 	type member struct {
 		*Valid
 		part string
@@ -174,7 +174,7 @@ func overlaps(log *history.Log, v *Judgement) []overlap {
 
 // afterTheEnd finds grants that a client considered valid after the log had ended them. Unless the clocks are within their
 // bound, it judges only releases, which depend on no clock.
-func afterTheEnd(log *history.Log, v *Judgement, bound bool) {
+func afterTheEnd(log *history.Log, v *Assessment, bound bool) {
 	type end struct {
 		seq    uint64
 		reason history.EndReason

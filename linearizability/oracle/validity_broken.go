@@ -8,7 +8,7 @@ import (
 
 // afterTheBreak finds clients that rely on a broken grant for more than a TTL. A holder may not learn of the break, but no later
 // heartbeat extends the grant. Leases have no heartbeats; beyondThePromise bounds them.
-func afterTheBreak(log *history.Log, v *Judgement) {
+func afterTheBreak(log *history.Log, v *Assessment) {
 	slowest := 1 - drift(log.Header())
 	ttls, breaks := map[uint64]time.Duration{}, map[grantID]deadline{}
 	for _, l := range log.Lines {

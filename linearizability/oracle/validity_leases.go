@@ -9,7 +9,7 @@ import (
 // beyondThePromise finds callers that rely on a lease for longer than any answer of the log allows: its remaining time, less the
 // permitted error of two clocks. That shows a wrong validity even if the caller releases the lease in time. It also finds
 // callers that rely on a lease after they have tried to release it.
-func beyondThePromise(log *history.Log, v *Judgement) {
+func beyondThePromise(log *history.Log, v *Assessment) {
 	r := log.Header().RatePercent / 100
 	// slowest converts true time to that of the slowest clock, on which promised has the end of each lease.
 	slowest := func(at time.Duration) time.Duration { return time.Duration(float64(at) * (1 - r)) }
@@ -22,10 +22,10 @@ func beyondThePromise(log *history.Log, v *Judgement) {
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
-			for _, answer := range e.Results {
-				end := slowest(l.At) + time.Duration(float64(answer.HoldRemaining)*(1-r)/(1+r))
-				if hasGrants(answer) && answer.HoldRemaining != 0 && end > promised[answer.Session].at {
-					promised[answer.Session] = deadline{l.Seq, end}
+			for _, response := range e.Results {
+				end := slowest(l.At) + time.Duration(float64(response.HoldRemaining)*(1-r)/(1+r))
+				if hasGrants(response) && response.HoldRemaining != 0 && end > promised[response.Session].at {
+					promised[response.Session] = deadline{l.Seq, end}
 				}
 			}
 		case history.Call:

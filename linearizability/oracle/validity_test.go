@@ -9,7 +9,7 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-func TestValidityAcceptsWhatIsRight(t *testing.T) {
+func TestValidityAcceptsWhatIsPermission(t *testing.T) {
 	r := ordinary(t)
 	a, b := r.join("c3"), r.join("c4")
 	one, two := a.acquire(1, "/r", history.Shared), b.acquire(1, "/r", history.Shared)

@@ -15,7 +15,7 @@ var Watch = Oracle{history.OracleWatches, "A watch yields every change that it i
 	"as the log has it and in the log's order, from where it begins, and goes on as long as it is wanted.", checkWatch}
 
 // checkWatch compares every watch with the log.
-func checkWatch(log *history.Log) Judgement {
+func checkWatch(log *history.Log) Assessment {
 	w := watches{watchers: map[string]*watcher{}, aclHistory: newACLHistory(log)}
 	w.collect(log)
 	for _, l := range log.Lines {
@@ -28,7 +28,7 @@ func checkWatch(log *history.Log) Judgement {
 			w.phase(log, l, e)
 		}
 	}
-	return w.Judgement
+	return w.Assessment
 }
 
 // collect gathers the changes of the log or, without a log, everything that any watch has yielded.
@@ -54,7 +54,7 @@ func (w *watches) collect(log *history.Log) {
 }
 
 type watches struct {
-	Judgement
+	Assessment
 	// changes holds all changes of the log, ordered by position.
 	changes  []granting
 	watchers map[string]*watcher

@@ -15,7 +15,7 @@ type mergedWatch struct {
 }
 
 // checkWatchAcross checks that a watch yields the changes of each path as its owners have made them. Only a listing excuses a gap.
-func checkWatchAcross(log *history.Log) (v Judgement) {
+func checkWatchAcross(log *history.Log) (v Assessment) {
 	serving, watchers := owners{}, map[string]*mergedWatch{}
 	changes, foreign := map[string][]granting{}, map[history.Change]bool{}
 	for _, l := range log.Lines {
@@ -49,7 +49,7 @@ func checkWatchAcross(log *history.Log) (v Judgement) {
 }
 
 // yields checks a change against all that its path has had.
-func (w *mergedWatch) yields(v *Judgement, seq uint64, e history.Watch, all []granting) {
+func (w *mergedWatch) yields(v *Assessment, seq uint64, e history.Watch, all []granting) {
 	v.checked()
 	i := slices.IndexFunc(all, func(g granting) bool { return g.change == e.Change })
 	switch next, known := w.next[e.Change.Path]; {

@@ -27,17 +27,17 @@ func OnlyCalls(log *history.Log) bool {
 }
 
 // checkWitness replays the log together with the rest of the history.
-func checkWitness(log *history.Log) Judgement {
+func checkWitness(log *history.Log) Assessment {
 	if OnlyCalls(log) {
-		return Judgement{}
+		return Assessment{}
 	}
 	w := newWitness(log)
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Request:
 			w.request(l, e)
-		case history.Answer:
-			w.answer(l, e)
+		case history.Response:
+			w.respond(l, e)
 		case history.Entry:
 			w.entry(l, e)
 		case history.Epoch:
@@ -54,23 +54,23 @@ func checkWitness(log *history.Log) Judgement {
 	w.readsAreFresh()
 	w.failuresAreAbsent()
 	w.programsAreSerial()
-	if w.answers == 0 && w.Broken == 0 {
-		return Judgement{} // no client was told anything that could be compared
+	if w.responses == 0 && w.Broken == 0 {
+		return Assessment{} // no client was told anything that could be compared
 	}
-	return w.Judgement
+	return w.Assessment
 }
 
 // witness is the state of a replay.
 type witness struct {
-	Judgement
+	Assessment
 	model *model.Service
-	// diverged means that the model's answer differs from the log's. The model's state is useless
+	// diverged means that the model's response differs from the log's. The model's state is useless
 	// from there on.
 	diverged bool
 	// aclHistory knows what each client may read.
 	aclHistory *aclHistory
-	// answers counts the answers that could be compared with the log.
-	answers int
+	// responses counts the responses that could be compared with the log.
+	responses int
 	// lastPage is the event at which each worker asked for its last page of a linearizable listing.
 	lastPage map[string]uint64
 
@@ -89,7 +89,7 @@ type witness struct {
 	grants map[uint64]*grantHistory
 	// byWait maps a waiting request to the grants that it got.
 	byWait map[requestName][]*grantHistory
-	// forbidden holds the requests that stopped waiting because their principals lost the right.
+	// forbidden holds the requests that stopped waiting because their principals lost the permission.
 	forbidden map[requestName]bool
 
 	// Reads, ordered by log position. next is the next one to check; checked ones may still have to
@@ -141,9 +141,9 @@ type asked struct {
 	sendings []sending
 	// principal is the client's principal, or empty if the history does not say.
 	principal string
-	// denied counts the attempts whose answers say that they were certainly not executed.
+	// denied counts the attempts whose responses say that they were certainly not executed.
 	denied int
-	// decided means that the log's answer has arrived.
+	// decided means that the log's response has arrived.
 	decided bool
 	// op is the operation that sent the request, if known.
 	op *operation
@@ -189,7 +189,7 @@ func newWitness(log *history.Log) *witness {
 	return w
 }
 
-// entry replays an entry and stores its answers.
+// entry replays an entry and stores its responses.
 func (w *witness) entry(l history.Line, e history.Entry) {
 	w.checked()
 	if n := len(w.entries); n > 0 && w.entries[n-1].index >= e.Index {

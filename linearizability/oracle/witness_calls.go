@@ -148,7 +148,7 @@ func (w *witness) returned(l history.Line, e history.Return) {
 	if under := w.underWay(op.call.Operation); under != nil {
 		under[n] = slices.DeleteFunc(under[n], func(other *operation) bool { return other == op })
 	}
-	switch op.call.Operation { //nolint:exhaustive // the answers to the others are checked
+	switch op.call.Operation { //nolint:exhaustive // the responses to the others are checked
 	case history.OpAcquire, history.OpTry, history.OpConvert:
 		w.requestReturned(l, op)
 	case history.OpRelease:
@@ -185,16 +185,16 @@ func (w *witness) requestReturned(l history.Line, op *operation) {
 		w.gotWhatTheLogGave(l, op)
 		return
 	}
-	if op.result.Outcome != history.OutcomeRefused || op.overlaps {
+	if op.result.Outcome != history.OutcomeRejected || op.overlaps {
 		return
 	}
 	switch op.result.Error {
 	case "ErrHeld":
-		w.wasAnswered(l, op, refusedFor(history.ReasonHeld))
+		w.wasAnswered(l, op, rejectedFor(history.ReasonHeld))
 	case "ErrTimeout":
 		w.changedNothing(l, op)
 	}
-	if op.result.Error == "ErrTimeout" || op.result.Error == "ErrDeadlock" || op.result.Error == "ErrNotPermitted" && w.lostRight(op) {
+	if op.result.Error == "ErrTimeout" || op.result.Error == "ErrDeadlock" || op.result.Error == "ErrNotPermitted" && w.lostPermission(op) {
 		w.holdsNothing(l, op) // an ended wait had an effect, but it is over
 		return
 	}
@@ -208,9 +208,9 @@ func (w *witness) requestReturned(l history.Line, op *operation) {
 	}
 }
 
-// lostRight reports whether a request of an operation stopped waiting because its principal lost the
-// right to the lock.
-func (w *witness) lostRight(op *operation) bool {
+// lostPermission reports whether a request of an operation stopped waiting because its principal lost the
+// permission to the lock.
+func (w *witness) lostPermission(op *operation) bool {
 	return slices.ContainsFunc(op.requests, func(a *asked) bool { return w.forbidden[nameOf(&a.command)] })
 }
 
@@ -327,7 +327,7 @@ func (w *witness) validateReturned(l history.Line, op *operation) {
 	}
 }
 
-// hasEffect reports whether an acquire's answer says that it changed anything.
+// hasEffect reports whether an acquire's response says that it changed anything.
 func hasEffect(r history.Result) bool {
 	return r.Kind == history.ResultGranted || r.Kind == history.ResultQueued
 }
@@ -335,7 +335,7 @@ func hasEffect(r history.Result) bool {
 // effect checks that a request takes no effect after its caller was told that it failed.
 func (w *witness) effect(l history.Line, a *asked, r history.Result) {
 	op := a.op
-	if op == nil || op.ended == 0 || op.overlaps || op.result.Outcome != history.OutcomeRefused || !hasEffect(r) {
+	if op == nil || op.ended == 0 || op.overlaps || op.result.Outcome != history.OutcomeRejected || !hasEffect(r) {
 		return
 	}
 	w.checked()
@@ -356,7 +356,7 @@ func (w *witness) grantedLater(l history.Line, c history.Change) {
 		}
 		op := a.op
 		if a.command.Kind != history.CommandAcquire && a.command.Kind != history.CommandConvert ||
-			op == nil || op.ended == 0 || op.overlaps || op.result.Outcome != history.OutcomeRefused {
+			op == nil || op.ended == 0 || op.overlaps || op.result.Outcome != history.OutcomeRejected {
 			return
 		}
 		w.checked()

@@ -7,17 +7,17 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// followReturned checks that a Follow stream has had the answers and events of its session after the state, in the order of the log and
+// followReturned checks that a Follow stream has had the responses and events of its session after the state, in the order of the log and
 // without a gap. The stream may end at any time.
 func (w *witness) followReturned(l history.Line, op *operation) {
 	got := op.result.Followed.Items()
 	first := sort.Search(len(w.entries), func(i int) bool { return w.entries[i].index > op.result.View.Position.Index })
-	var events, answers []history.Followed
+	var events, responses []history.Followed
 	for _, f := range got {
 		if f.Sequence == 0 {
 			events = append(events, f)
-		} else if !slices.Contains(answers, f) { // a retry repeats an answer
-			answers = append(answers, f)
+		} else if !slices.Contains(responses, f) { // a retry repeats a response
+			responses = append(responses, f)
 		}
 	}
 	w.checked()
@@ -27,7 +27,7 @@ func (w *witness) followReturned(l history.Line, op *operation) {
 		if e.Unknown {
 			return
 		}
-		if missed != nil && slices.ContainsFunc(answers, func(f history.Followed) bool { return w.firstIndex(op, f) == e.Index }) {
+		if missed != nil && slices.ContainsFunc(responses, func(f history.Followed) bool { return w.firstIndex(op, f) == e.Index }) {
 			w.broke([]uint64{op.seq, l.Seq}, "%s gets an answer from entry %d, and has missed %s", op.call.Worker, e.Index, *missed)
 			return
 		}
@@ -47,15 +47,15 @@ func (w *witness) followReturned(l history.Line, op *operation) {
 	}
 }
 
-// firstIndex returns the entry that has decided an answer on a stream, or 0.
-func (w *witness) firstIndex(op *operation, answer history.Followed) uint64 {
-	if all := w.executions[requestName{session: op.call.Session, number: answer.Sequence}]; len(all) > 0 {
+// firstIndex returns the entry that has decided a response on a stream, or 0.
+func (w *witness) firstIndex(op *operation, response history.Followed) uint64 {
+	if all := w.executions[requestName{session: op.call.Session, number: response.Sequence}]; len(all) > 0 {
 		return all[0].index
 	}
 	return 0
 }
 
-// unasked reports whether a change of a grant or a wait needs an event, because no answer can have reported it.
+// unasked reports whether a change of a grant or a wait needs an event, because no response can have reported it.
 func unasked(e *history.Entry, c history.Change) bool {
 	kinds := []history.ChangeKind{history.ChangeGranted, history.ChangeWaitEnded, history.ChangeRevoking, history.ChangeGrantEnded}
 	return slices.Contains(kinds, c.Kind) && !slices.ContainsFunc(e.Commands, func(x history.Command) bool { return x.Session == c.Session })

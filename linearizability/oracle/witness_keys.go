@@ -131,7 +131,7 @@ func (w *witness) keysAsTold(op *keyOperation) {
 	if op.succeeded() && op.undone != 0 {
 		w.broke([]uint64{op.seq, op.undone}, "%s and is told OK, but its gateway deletes the key again", op.call)
 	}
-	if op.result.Outcome == history.OutcomeRefused && op.change != nil {
+	if op.result.Outcome == history.OutcomeRejected && op.change != nil {
 		w.broke([]uint64{op.seq, op.change.seq}, "%s is told %q for its %s, which entry %d executes",
 			op.call.Worker, cmp.Or(op.result.Error, op.result.Detail), op.call.Title(), op.change.index)
 	}
@@ -143,7 +143,7 @@ func (w *witness) keysReturned(op *keyOperation) {
 	if op.result.Outcome == history.OutcomeUnknown || w.diverged {
 		return
 	}
-	w.answers++
+	w.responses++
 	w.checked()
 	w.keysAsTold(op)
 	if w.crowded && strings.HasPrefix(op.result.Detail, "ERR max number of clients") {

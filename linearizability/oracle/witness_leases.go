@@ -15,9 +15,9 @@ var leaseCommands = map[history.Operation]history.CommandKind{
 	history.OpReleaseLease: history.CommandReleaseLease,
 }
 
-// leaseRefusals has the refusals behind the errors of such operations. A caller that gives up a wait releases the lease, and any
+// leaseRejections has the rejections behind the errors of such operations. A caller that gives up a wait releases the lease, and any
 // answer to that confirms its ErrTimeout.
-var leaseRefusals = map[string][]history.Reason{
+var leaseRejections = map[string][]history.Reason{
 	"ErrHeld":         {history.ReasonHeld},
 	"ErrRevoked":      {history.ReasonRevoked},
 	"ErrValueChanged": {history.ReasonVersion},
@@ -29,20 +29,20 @@ func ofLease(c *history.Command) bool {
 	return c.Kind == history.CommandAcquireLease || c.Kind == history.CommandExtendLease || c.Kind == history.CommandReleaseLease
 }
 
-// hasGrants reports whether an answer hands a lease to its caller.
+// hasGrants reports whether a response hands a lease to its caller.
 func hasGrants(r history.Result) bool { return r.Kind == history.ResultLeased && r.Waiter == 0 }
 
-// leaseReturned checks that the log has decided what a caller was told, during the operation. It needs no record of the answers, so
+// leaseReturned checks that the log has decided what a caller was told, during the operation. It needs no record of the responses, so
 // it also judges callers of the HTTP API.
 func (w *witness) leaseReturned(l history.Line, op *operation) {
 	n := requestName{secret: op.call.SecretHash}
 	if !op.succeeded() {
 		sent := slices.ContainsFunc(w.byRequest[n], func(a *asked) bool { return a.first > op.seq })
-		if !sent || op.result.Outcome != history.OutcomeRefused || leaseRefusals[op.result.Error] == nil {
+		if !sent || op.result.Outcome != history.OutcomeRejected || leaseRejections[op.result.Error] == nil {
 			return
 		}
 	}
-	w.answers++
+	w.responses++
 	w.checked()
 	if !slices.ContainsFunc(w.executions[n], func(x execution) bool { return x.seq > op.seq && x.explains(op) }) {
 		w.broke([]uint64{op.seq, l.Seq}, "%s is told %s for its %v of %s, and the log gave no request with its secret that answer meanwhile",
@@ -78,7 +78,7 @@ func (x *execution) explains(op *operation) bool {
 	case x.command.Kind != leaseCommands[op.call.Operation]:
 		return x.command.Kind == history.CommandReleaseLease && op.result.Error == "ErrTimeout"
 	case !op.succeeded():
-		return x.result.Kind == history.ResultRefused && slices.Contains(leaseRefusals[op.result.Error], x.result.Reason)
+		return x.result.Kind == history.ResultRejected && slices.Contains(leaseRejections[op.result.Error], x.result.Reason)
 	case op.call.Operation == history.OpReleaseLease:
 		return x.result.Kind == history.ResultDone
 	}

@@ -16,7 +16,7 @@ import (
 var (
 	// inDoubt matches the errors of a Redis port that do not say what a command has done.
 	inDoubt = regexp.MustCompile(`may have taken effect|^ERR the keys were changed`)
-	// circumstantial matches the errors that do not follow from the keys: those of leaders, rights, limits and revocations.
+	// circumstantial matches the errors that do not follow from the keys: those of leaders, permissions, limits and revocations.
 	circumstantial = regexp.MustCompile(
 		`^(LOADING|TRYAGAIN|NOPERM|NOAUTH|NOSCRIPT|ERR the (quota|limit|grant is being revoked|key has expired|key cannot be overwritten))`)
 )
@@ -118,7 +118,7 @@ func (w *witness) programsAreSerial() {
 		if i := slices.IndexFunc(s.replies, func(r history.Reply) bool { return inDoubt.MatchString(r.Failure()) }); i >= 0 {
 			s.replies = s.replies[:i] // later commands may have overtaken this one
 		}
-		w.answers += len(s.replies)
+		w.responses += len(s.replies)
 		w.checked()
 		if s.place(0, 0, redismodel.Conn{DB: p.call.Path}) {
 			continue
@@ -171,7 +171,7 @@ func (s *placement) placeWithoutChange(next, at int, c redismodel.Conn) bool {
 	case next >= len(s.replies):
 		c.Skip(s.statements[next])
 	case circumstantial.MatchString(s.replies[next].Failure()):
-		c.Refuse(s.statements[next])
+		c.Reject(s.statements[next])
 	case at == len(s.moments) || s.moments[at].commit != nil:
 		return false
 	default:

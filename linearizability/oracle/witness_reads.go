@@ -15,7 +15,7 @@ const (
 	maxPage     = 10_000
 )
 
-// read is an answer that shows the state at a log position.
+// read is a response that shows the state at a log position.
 type read struct {
 	line    history.Line
 	client  string
@@ -29,7 +29,7 @@ type read struct {
 	// epochs counts the epochs that had begun when the read was asked for. The first state of an epoch has the
 	// same position as the last one before it.
 	epochs int
-	// overtaken means that the read showed the state before an epoch that had begun when its answer arrived.
+	// overtaken means that the read showed the state before an epoch that had begun when its response arrived.
 	overtaken bool
 }
 
@@ -50,7 +50,7 @@ func (w *witness) collectReads(log *history.Log) {
 				commands[callName{e.Client, e.Call}] = e.Command
 				sent[sendingName{callName{e.Client, e.Call}, e.Attempt}] = l
 			}
-		case history.Answer:
+		case history.Response:
 			c, known := commands[callName{e.Client, e.Call}]
 			if known && e.Result.Kind == history.ResultView && c.Kind != history.CommandGetStatus {
 				w.reads = append(w.reads, read{

@@ -28,7 +28,7 @@ func (w *witness) request(l history.Line, e history.Request) {
 	}
 }
 
-// sent returns the attempt that an answer belongs to.
+// sent returns the attempt that a response belongs to.
 func (a *asked) sent(attempt uint32) *sending {
 	if attempt == 0 || int(attempt) > len(a.sendings) {
 		return nil
@@ -36,7 +36,7 @@ func (a *asked) sent(attempt uint32) *sending {
 	return &a.sendings[attempt-1]
 }
 
-// failed reports whether the answers to all attempts so far say that they were certainly not executed.
+// failed reports whether the responses to all attempts so far say that they were certainly not executed.
 func (a *asked) failed() bool { return len(a.sendings) == a.denied && !a.decided }
 
 // asks reports whether a command in the log is this request.
@@ -85,8 +85,8 @@ func (w *witness) executed(l history.Line, index uint64, c *history.Command, r h
 	}
 }
 
-// answer checks that an answer follows from the log.
-func (w *witness) answer(l history.Line, e history.Answer) {
+// respond checks that a response follows from the log.
+func (w *witness) respond(l history.Line, e history.Response) {
 	a := w.asked[callName{e.Client, e.Call}]
 	if a == nil {
 		w.broke([]uint64{l.Seq}, "%s is answered %s to a request that it never sent", e.Client, e.Result)
@@ -108,21 +108,21 @@ func (w *witness) answer(l history.Line, e history.Answer) {
 			w.failureIsAbsent(n, a, w.byRequest[n])
 		}
 	case a.command.Kind >= history.FirstRead:
-		if e.Result.Kind == history.ResultRefused {
+		if e.Result.Kind == history.ResultRejected {
 			w.negative(l, e.Client, a, e.Result)
 		}
 		// The results of reads were collected at the beginning, and are compared at their log
 		// positions.
 	case a.command.Kind == history.CommandOpenSession && e.Result.Reason == history.ReasonForbidden:
-		// A node refuses this by the rights that it knows, without the log.
+		// A node rejects this by the permissions that it knows, without the log.
 		a.decided = true
 		w.negative(l, e.Client, a, e.Result)
 	case ofLease(&a.command) && e.Result.Reason == history.ReasonForbidden &&
-		e.Result.Permission == "" && e.Result.Limit == "": // the leader keeps principals without any right out of the log
+		e.Result.Permission == "" && e.Result.Limit == "": // the leader keeps principals without any permission out of the log
 		a.decided = true
 		w.checked()
 		if w.aclHistory.meets(e.Client, "", w.aclHistory.known(a.first), l.Seq) {
-			w.broke([]uint64{a.first, l.Seq}, "%s is refused for lack of any right, although the log says otherwise", a.command)
+			w.broke([]uint64{a.first, l.Seq}, "%s is rejected for lack of any permission, although the log says otherwise", a.command)
 		}
 	default:
 		a.decided = true
@@ -130,9 +130,9 @@ func (w *witness) answer(l history.Line, e history.Answer) {
 	}
 }
 
-// decided checks that the log contains the request with the same answer.
+// decided checks that the log contains the request with the same response.
 func (w *witness) decided(l history.Line, client string, a *asked, r history.Result) {
-	w.answers++
+	w.responses++
 	w.checked()
 	n := nameOf(&a.command)
 	var last *execution
@@ -154,9 +154,9 @@ func (w *witness) decided(l history.Line, client string, a *asked, r history.Res
 		a.command, r, last.index, last.result)
 }
 
-// shownTo returns the log's answer as a client may be told of it: without a holder that it may not see.
+// shownTo returns the log's response as a client may be told of it: without a holder that it may not see.
 func (w *witness) shownTo(client string, told, decided history.Result, seq uint64) history.Result {
-	if decided.Kind == history.ResultRefused && told.Grant == (history.Grant{}) &&
+	if decided.Kind == history.ResultRejected && told.Grant == (history.Grant{}) &&
 		!w.aclHistory.always(client, decided.Grant.Path, decided.Position.Index, seq) {
 		decided.Grant = history.Grant{}
 	}
@@ -185,7 +185,7 @@ func sameResult(a, b history.Result) bool {
 	return a == b
 }
 
-// negative checks that a refusal about a session is true even if the log did not decide it.
+// negative checks that a rejection about a session is true even if the log did not decide it.
 func (w *witness) negative(l history.Line, client string, a *asked, r history.Result) {
 	f := made(w.fates, a.command.Session)
 	w.checked()
@@ -202,11 +202,11 @@ func (w *witness) negative(l history.Line, client string, a *asked, r history.Re
 		truly = !w.aclHistory.meets(client, a.command.Path, known, l.Seq)
 	}
 	if !truly {
-		w.broke([]uint64{a.first, l.Seq}, "%s is refused, %v, although the log says otherwise", a.command, r.Reason)
+		w.broke([]uint64{a.first, l.Seq}, "%s is rejected, %v, although the log says otherwise", a.command, r.Reason)
 	}
 }
 
-// failuresAreAbsent checks that the log does not contain a request if the answers to all its
+// failuresAreAbsent checks that the log does not contain a request if the responses to all its
 // attempts say that they were certainly not executed.
 func (w *witness) failuresAreAbsent() {
 	for n, all := range w.byRequest {

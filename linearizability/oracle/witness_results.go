@@ -9,7 +9,7 @@ import (
 
 // The rules in this file catch a client that tells its caller something that the service never said.
 
-// wasAnswered checks that the log has given a request of the operation such an answer.
+// wasAnswered checks that the log has given a request of the operation such a response.
 func (w *witness) wasAnswered(l history.Line, op *operation, such func(history.Result) bool) {
 	if !w.observed || op.overlaps {
 		return
@@ -21,7 +21,7 @@ func (w *witness) wasAnswered(l history.Line, op *operation, such func(history.R
 	}
 }
 
-// resultsOf returns the log's answers to the requests of an operation.
+// resultsOf returns the log's responses to the requests of an operation.
 func (w *witness) resultsOf(op *operation) (results []history.Result) {
 	for _, a := range op.requests {
 		for _, x := range w.executions[nameOf(&a.command)] {
@@ -33,17 +33,17 @@ func (w *witness) resultsOf(op *operation) (results []history.Result) {
 	return results
 }
 
-func refusedFor(reason history.Reason) func(history.Result) bool {
-	return func(r history.Result) bool { return r.Kind == history.ResultRefused && r.Reason == reason }
+func rejectedFor(reason history.Reason) func(history.Result) bool {
+	return func(r history.Result) bool { return r.Kind == history.ResultRejected && r.Reason == reason }
 }
 
 // rulesReturned checks that the log has set the rules, or has found the namespace in use, as the caller was told.
 func (w *witness) rulesReturned(l history.Line, op *operation) {
 	switch {
 	case op.succeeded():
-		w.wasAnswered(l, op, func(r history.Result) bool { return r.Kind != history.ResultRefused })
+		w.wasAnswered(l, op, func(r history.Result) bool { return r.Kind != history.ResultRejected })
 	case op.result.Error == "ErrNamespaceInUse":
-		w.wasAnswered(l, op, refusedFor(history.ReasonNamespaceInUse))
+		w.wasAnswered(l, op, rejectedFor(history.ReasonNamespaceInUse))
 	}
 }
 

@@ -27,22 +27,22 @@ func TestWitnessCatchesWhatClientsMakeUp(t *testing.T) {
 		spoil func(a, b *person, g history.Grant)
 		says  string
 	}{
-		"a try that is refused from memory": {func(_, b *person, _ history.Grant) {
+		"a try that is rejected from memory": {func(_, b *person, _ history.Grant) {
 			b.try(1, "/p", history.Exclusive)
-			b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))
+			b.acquireTold(1, "/p", history.Exclusive, rejected("ErrHeld"))
 		}, "is told ErrHeld for its try of /p, and the log gave no request of it that answer"},
-		"a try that is refused before the log has it": {func(_, b *person, _ history.Grant) {
+		"a try that is rejected before the log has it": {func(_, b *person, _ history.Grant) {
 			c := b.request(acquireOf(1, "/p", history.Exclusive, 0))
 			op := b.call(callOf(c))
 			b.ask(c)
-			b.returned(op, refused("ErrHeld"))
+			b.returned(op, rejected("ErrHeld"))
 		}, "no request of it that answer"},
 		"a timeout although the wait ended with a grant": {func(a, b *person, g history.Grant) {
 			w := b.queueAs(briefly())
 			a.release(g)
 			b.pass(time.Second)
 			b.tick()
-			b.returned(w.op, refused("ErrTimeout"))
+			b.returned(w.op, rejected("ErrTimeout"))
 		}, "is told ErrTimeout for its acquire of /p, which was granted and not given back"},
 		"a timeout although the lock was granted at once": {func(a, b *person, g history.Grant) {
 			a.release(g)
@@ -52,7 +52,7 @@ func TestWitnessCatchesWhatClientsMakeUp(t *testing.T) {
 			b.commit(c)
 			b.pass(time.Second)
 			b.tick()
-			b.returned(op, refused("ErrTimeout"))
+			b.returned(op, rejected("ErrTimeout"))
 		}, "granted and not given back"},
 		"a timeout although the grant was converted": {func(a, _ *person, g history.Grant) {
 			a.release(a.acquire(1, "/p", history.Exclusive))
@@ -60,13 +60,13 @@ func TestWitnessCatchesWhatClientsMakeUp(t *testing.T) {
 			op := a.call(history.Call{Operation: history.OpConvert, Session: a.session, Owner: 1, Path: "/p", Mode: c.Mode, Token: g.Token})
 			a.ask(c)
 			a.commit(c)
-			a.returned(op, refused("ErrTimeout"))
+			a.returned(op, rejected("ErrTimeout"))
 		}, "is told ErrTimeout for its convert of /p"},
 		"a grant that is denied": {func(a, _ *person, g history.Grant) {
-			a.validateTold(1, "/p", g.Token, refused("ErrNotHeld"))
+			a.validateTold(1, "/p", g.Token, rejected("ErrNotHeld"))
 		}, "is told ErrNotHeld for its validate of /p"},
 		"a release that fails though it held": {func(a, _ *person, g history.Grant) {
-			a.releaseTold(1, "/p", g.Token, refused("ErrNotHeld"))
+			a.releaseTold(1, "/p", g.Token, rejected("ErrNotHeld"))
 		}, "is told ErrNotHeld for its release of /p"},
 		"a listing with a holder that has left": {func(a, b *person, g history.Grant) {
 			a.release(g)
@@ -94,7 +94,7 @@ func TestWitnessAllowsATimeoutAfterTheGrantWasGivenBack(t *testing.T) {
 	a.release(g)
 	back := b.request(history.Command{Kind: history.CommandRelease, Owner: 1, Path: "/p", Token: g.Token + 1})
 	b.told(b.ask(back), b.commit(back)[0])
-	b.returned(w.op, refused("ErrTimeout"))
+	b.returned(w.op, rejected("ErrTimeout"))
 	r.keeps(oracle.Witness)
 }
 
@@ -105,12 +105,12 @@ func TestWitnessRemembersEveryCallOfAnOwnerThatIsUnderWay(t *testing.T) {
 	a.acquire(1, "/p", history.Exclusive)
 	first, third := b.request(briefly()), b.request(briefly())
 	b.call(callOf(first))
-	b.acquireTold(1, "/p", history.Exclusive, refused("ErrUnavailable"))
+	b.acquireTold(1, "/p", history.Exclusive, rejected("ErrUnavailable"))
 	op := b.call(callOf(third))
 	for _, c := range []history.Command{first, third} {
 		b.told(b.ask(c), b.commit(c)[0])
 	}
-	b.returned(op, refused("ErrAlreadyWaiting"))
+	b.returned(op, rejected("ErrAlreadyWaiting"))
 	r.keeps(oracle.Witness)
 }
 
@@ -119,7 +119,7 @@ func TestWitnessAllowsTheDenialOfAReleasedAcquisition(t *testing.T) {
 	a := r.join("c1")
 	g := a.acquire(1, "/p", history.Exclusive)
 	a.release(a.acquire(1, "/p", history.Exclusive))
-	a.validateTold(1, "/p", g.Token, refused("ErrNotHeld"))
+	a.validateTold(1, "/p", g.Token, rejected("ErrNotHeld"))
 	r.keeps(oracle.Witness)
 }
 
@@ -134,6 +134,6 @@ func TestWitnessCatchesATimeoutAfterACancellationReportsALostGrant(t *testing.T)
 	withdrawal := a.request(history.Command{Kind: history.CommandCancel, Target: c.Sequence})
 	withdrawal.AckedThrough = c.AckedThrough
 	a.told(a.ask(withdrawal), a.commit(withdrawal)[0])
-	a.returned(op, refused("ErrTimeout"))
+	a.returned(op, rejected("ErrTimeout"))
 	r.breaks(oracle.Witness, "granted and not given back")
 }

@@ -9,7 +9,7 @@ import (
 
 // shows checks that the rows of a read are those of the state.
 func (w *witness) shows(r *read) {
-	w.answers++
+	w.responses++
 	filtered := w.model.For(w.aclHistory.principals[r.client])
 	switch c := &r.command; c.Kind { //nolint:exhaustive // the other reads show nothing
 	case history.CommandListLocks:

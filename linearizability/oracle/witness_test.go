@@ -74,13 +74,13 @@ func TestWitnessCatches(t *testing.T) {
 			})
 		}, "it follows from the log: none"},
 		"an answer that the log does not give": {func(r *run) {
-			spoil(r, 0, func(e *history.Answer) bool {
+			spoil(r, 0, func(e *history.Response) bool {
 				e.Result.Grant.Floor++
 				return e.Result.Kind == history.ResultGranted
 			})
 		}, "the log's answer"},
 		"an answer to another request": {func(r *run) {
-			spoil(r, 0, func(e *history.Answer) bool {
+			spoil(r, 0, func(e *history.Response) bool {
 				released := e.Result.Kind == history.ResultReleased
 				if released {
 					e.Result = history.Result{Kind: history.ResultQueued, Waiter: 1, Position: e.Result.Position}
@@ -89,10 +89,10 @@ func TestWitnessCatches(t *testing.T) {
 			})
 		}, "the log's answer"},
 		"an answer to nothing": {func(r *run) {
-			spoil(r, 0, func(e *history.Answer) bool { e.Call += 1000; return true })
+			spoil(r, 0, func(e *history.Response) bool { e.Call += 1000; return true })
 		}, "never sent"},
 		"an answer to a sending that never was": {func(r *run) {
-			spoil(r, 0, func(e *history.Answer) bool { e.Attempt = 2; return true })
+			spoil(r, 0, func(e *history.Response) bool { e.Attempt = 2; return true })
 		}, "attempt 2 of a request"},
 		"an acknowledged request that the log has lost": {func(r *run) {
 			drop(r, func(e history.Entry) bool { return e.Index == r.index-1 })
@@ -105,7 +105,7 @@ func TestWitnessCatches(t *testing.T) {
 			spoil(r, 5, func(e *history.Entry) bool { e.Index--; return true })
 		}, "the log has entry"},
 		"a session opened as another": {func(r *run) {
-			spoil(r, 1, func(e *history.Answer) bool { e.Result.Session = 7; return e.Result.Kind == history.ResultOpened })
+			spoil(r, 1, func(e *history.Response) bool { e.Result.Session = 7; return e.Result.Kind == history.ResultOpened })
 		}, "open-session is answered opened (session 7"},
 		"a grant that nobody has been given": {func(r *run) {
 			spoil(r, 0, func(e *history.Return) bool { e.Token += 10; return e.Token > 10 })
@@ -148,27 +148,27 @@ func TestWitnessCatches(t *testing.T) {
 			w.told(call, history.Result{Kind: history.ResultProblem, Code: history.CodeNoLeader})
 			w.commit(c)
 		}, "for certain not to be executed"},
-		"an acquire that was refused for certain and granted": {func(r *run) {
+		"an acquire that was rejected for certain and granted": {func(r *run) {
 			w := r.join("c3")
 			c := w.request(acquireOf(1, "/z", history.Shared, -1))
 			op := w.call(callOf(c))
 			w.ask(c)
 			w.commit(c)
-			w.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrUnavailable"})
+			w.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrUnavailable"})
 		}, "is told ErrUnavailable"},
 		"an acquire that takes effect after it has timed out": {func(r *run) {
 			w := r.join("c3")
 			c := w.request(acquireOf(1, "/z", history.Shared, -1))
 			op := w.call(callOf(c))
 			w.ask(c)
-			w.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrTimeout"})
+			w.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrTimeout"})
 			w.commit(c)
 		}, "is told ErrTimeout"},
 		"a waiter granted after it was told that it is not": {func(r *run) {
 			w := r.join("c3")
 			g := w.acquire(1, "/z", history.Exclusive)
 			q := w.queue(2, "/z", history.Exclusive)
-			w.returned(q.op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrTimeout"})
+			w.returned(q.op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrTimeout"})
 			w.release(g)
 		}, "is told ErrTimeout"},
 	}
@@ -199,13 +199,13 @@ func TestWitnessCatchesReads(t *testing.T) {
 			r.tick()
 		}, "before entry"},
 		"that leave out a lock": {func(r *run) {
-			spoil(r, 0, func(e *history.Answer) bool {
+			spoil(r, 0, func(e *history.Response) bool {
 				e.View.Locks = nil
 				return len(e.View.Locks) == 0 && e.View.Linearizable && e.Result.Kind == history.ResultView
 			})
 		}, "shows 0 rows"},
 		"that show another holder": {func(r *run) {
-			spoil(r, 0, func(e *history.Answer) bool {
+			spoil(r, 0, func(e *history.Response) bool {
 				if len(e.View.Locks) == 0 {
 					return false
 				}
@@ -215,24 +215,24 @@ func TestWitnessCatchesReads(t *testing.T) {
 			})
 		}, "where the log has"},
 		"that hide that more follow": {func(r *run) {
-			spoil(r, 0, func(e *history.Answer) bool { e.View.More = true; return len(e.View.Locks) > 0 })
+			spoil(r, 0, func(e *history.Response) bool { e.View.More = true; return len(e.View.Locks) > 0 })
 		}, "says that more follow"},
 		"that deny a grant": {func(r *run) {
-			spoil(r, 0, func(e *history.Answer) bool {
+			spoil(r, 0, func(e *history.Response) bool {
 				held := e.View.Held
 				e.View.Held, e.View.Grants = false, nil
 				return held
 			})
 		}, "is reported as held: false"},
 		"that affirm a grant that is over": {func(r *run) {
-			spoil(r, 1, func(e *history.Answer) bool {
+			spoil(r, 1, func(e *history.Response) bool {
 				validated := e.Result.Kind == history.ResultView && e.View.Locks == nil
 				e.View.Held = true
 				return validated
 			})
 		}, "is reported as held: true"},
 		"that are stale without having been asked to be": {func(r *run) {
-			spoil(r, 0, func(e *history.Answer) bool { e.View.Linearizable = false; return len(e.View.Locks) > 0 })
+			spoil(r, 0, func(e *history.Response) bool { e.View.Linearizable = false; return len(e.View.Locks) > 0 })
 		}, "is answered by a stale read"},
 	}
 	for name, c := range cases {
@@ -249,7 +249,7 @@ func TestWitnessHoldsStaleReadsToTheirBound(t *testing.T) {
 		p := person{run: r, name: "c9"}
 		call := p.ask(history.Command{Kind: history.CommandListWaiters, Path: "/", Stale: 5 * time.Second})
 		v := history.View{Position: history.Position{Index: index}, Age: age}
-		r.record(history.Answer{Client: "c9", Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
+		r.record(history.Response{Client: "c9", Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
 	}
 	r := ordinary(t)
 	before := r.index
@@ -269,14 +269,14 @@ func TestWitnessHoldsStaleReadsToTheirBound(t *testing.T) {
 	r.breaks(oracle.Witness, "old")
 }
 
-func TestWitnessTellsRefusedSessionsFromLivingOnes(t *testing.T) {
+func TestWitnessTellsRejectedSessionsFromLivingOnes(t *testing.T) {
 	r := ordinary(t)
 	p := person{run: r, name: "c2", calls: 50}
 	call := p.ask(history.Command{Kind: history.CommandBindSession, Session: 1})
-	p.told(call, history.Result{Kind: history.ResultRefused, Reason: history.ReasonSessionExpired})
+	p.told(call, history.Result{Kind: history.ResultRejected, Reason: history.ReasonSessionExpired})
 	r.keeps(oracle.Witness)
 	call = p.ask(history.Command{Kind: history.CommandBindSession, Session: 2})
-	p.told(call, history.Result{Kind: history.ResultRefused, Reason: history.ReasonSessionUnknown})
+	p.told(call, history.Result{Kind: history.ResultRejected, Reason: history.ReasonSessionUnknown})
 	r.breaks(oracle.Witness, "although the log says otherwise")
 }
 
@@ -289,7 +289,7 @@ func TestWitnessJudgesALogWithoutAnswersOfItsOwn(t *testing.T) {
 		}
 	}
 	r.keeps(oracle.Witness)
-	spoil(r, 0, func(e *history.Answer) bool { e.Result.Grant.Token++; return e.Result.Kind == history.ResultGranted })
+	spoil(r, 0, func(e *history.Response) bool { e.Result.Grant.Token++; return e.Result.Kind == history.ResultGranted })
 	r.breaks(oracle.Witness, "the log's answer")
 }
 
@@ -308,7 +308,7 @@ func TestWitnessKnowsWhoHasASequenceNow(t *testing.T) {
 	c := a.request(acquireOf(1, "/p", history.Exclusive, -1))
 	op := a.call(callOf(c))
 	a.told(a.ask(c), history.Result{Kind: history.ResultProblem, Code: history.CodeNoLeader})
-	a.returned(op, refused("ErrUnavailable"))
+	a.returned(op, rejected("ErrUnavailable"))
 
 	op = a.call(callOf(c))
 	a.told(a.ask(c), a.commit(c)[0])

@@ -83,8 +83,8 @@ func (c *Conn) Execute(ks *Keys, s history.Statement) Reply {
 	return ok
 }
 
-// Refuse passes over a command that the node has refused.
-func (c *Conn) Refuse(s history.Statement) {
+// Reject passes over a command that the node has rejected.
+func (c *Conn) Reject(s history.Statement) {
 	if s.Command == "EXEC" {
 		c.reset()
 	} else if c.multi || strings.HasPrefix(s.Command, "WATCH") {

@@ -18,13 +18,13 @@ const (
 	free       = MaxPending / 2
 )
 
-// refusalBurst is how many refusals of an account are recorded at once. Then one in refusalPause is.
+// rejectionBurst is how many rejections of an account are recorded at once. Then one in rejectionPause is.
 const (
-	refusalBurst = 20
-	refusalPause = time.Second
+	rejectionBurst = 20
+	rejectionPause = time.Second
 )
 
-var refusalLimit = ratelimit.Limit{PerSecond: 1 / refusalPause.Seconds(), Burst: refusalBurst}
+var rejectionLimit = ratelimit.Limit{PerSecond: 1 / rejectionPause.Seconds(), Burst: rejectionBurst}
 
 // gapPause is the shortest time between two gaps of one account.
 const gapPause = time.Second
@@ -33,9 +33,9 @@ const gapPause = time.Second
 type admission struct {
 	// shares counts the events of each account after the free ones.
 	shares map[Account]int64
-	// refused limits the refusals of each account. lastRefusal is the time of the latest one.
-	refused     map[Account]*ratelimit.TokenBucket
-	lastRefusal time.Time
+	// rejected limits the rejections of each account. lastRejection is the time of the latest one.
+	rejected      map[Account]*ratelimit.TokenBucket
+	lastRejection time.Time
 	// gaps has the records of each account that were left out.
 	gaps map[Account]*Record
 	lost uint64
@@ -53,18 +53,18 @@ func (r *admission) fits(a Account, count int) bool {
 	return true
 }
 
-// mayRefuse reports whether another refusal of an account is recorded. Anybody can cause refusals, at any rate.
-func (r *admission) mayRefuse(a Account, now time.Time) bool {
-	if r.lastRefusal.Sub(now) > refusalBurst*refusalPause { // the clock has jumped back, so the buckets would not refill
-		clear(r.refused)
-		r.lastRefusal = now
-	} else if now.After(r.lastRefusal) {
-		r.lastRefusal = now
+// mayReject reports whether another rejection of an account is recorded. Anybody can cause rejections, at any rate.
+func (r *admission) mayReject(a Account, now time.Time) bool {
+	if r.lastRejection.Sub(now) > rejectionBurst*rejectionPause { // the clock has jumped back, so the buckets would not refill
+		clear(r.rejected)
+		r.lastRejection = now
+	} else if now.After(r.lastRejection) {
+		r.lastRejection = now
 	}
-	if r.refused[a] == nil {
-		r.refused[a] = new(ratelimit.TokenBucket)
+	if r.rejected[a] == nil {
+		r.rejected[a] = new(ratelimit.TokenBucket)
 	}
-	return r.refused[a].Allow(refusalLimit, 1, now)
+	return r.rejected[a].Allow(rejectionLimit, 1, now)
 }
 
 // leaveOut counts a record that is not written.
@@ -83,7 +83,7 @@ func (r *admission) leaveOut(a Account, after Position, now time.Time) {
 // latest for later.
 func (r *admission) leftOut(now time.Time, all bool) (gaps []*Record) {
 	clear(r.shares)
-	maps.DeleteFunc(r.refused, func(_ Account, b *ratelimit.TokenBucket) bool { return b.Full(refusalLimit, now) })
+	maps.DeleteFunc(r.rejected, func(_ Account, b *ratelimit.TokenBucket) bool { return b.Full(rejectionLimit, now) })
 	for a, gap := range r.gaps {
 		if all || now.Sub(gap.Since).Abs() >= gapPause {
 			gaps = append(gaps, gap)

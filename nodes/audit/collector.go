@@ -76,7 +76,7 @@ type item struct {
 // node's data. wall returns the time of day.
 func NewCollector(node string, epoch uint64, last, through Position, wall func() time.Time) *Collector {
 	c := &Collector{node: node, wall: wall, wake: make(chan struct{}, 1), written: last, applied: through, local: last}
-	c.admission = admission{shares: map[Account]int64{}, refused: map[Account]*ratelimit.TokenBucket{}, gaps: map[Account]*Record{}}
+	c.admission = admission{shares: map[Account]int64{}, rejected: map[Account]*ratelimit.TokenBucket{}, gaps: map[Account]*Record{}}
 	c.enter(epoch)
 	return c
 }
@@ -122,7 +122,7 @@ func actionOf(k engine.EventKind, of *engine.Client) Action {
 	case engine.EventRulesSet:
 		return PolicySet
 	case engine.EventACLSet:
-		return RightsSet
+		return PermissionsSet
 	case engine.EventRoutesSet:
 		return RoutesSet
 	case engine.EventSessionOpened:
@@ -268,14 +268,14 @@ func (c *Collector) earlier() Position {
 }
 
 // Note records something that is not in the replicated log. It sets the time and the position. It leaves out
-// refusals that come too fast, because anybody can cause them.
+// rejections that come too fast, because anybody can cause them.
 func (c *Collector) Note(r Record) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	account := r.Account()
-	if r.Action == Refused || r.Action == ConnectionRefused {
+	if r.Action == Rejected || r.Action == ConnectionRejected {
 		now := c.wall()
-		if !c.admission.mayRefuse(account, now) {
+		if !c.admission.mayReject(account, now) {
 			c.admission.leaveOut(account, before(c.epoch, c.through), now)
 			return
 		}
@@ -292,7 +292,7 @@ func (c *Collector) Note(r Record) {
 	}
 }
 
-// maxText bounds strings that no other check has bounded, such as the names in a refused certificate.
+// maxText bounds strings that no other check has bounded, such as the names in a rejected certificate.
 const maxText = 512
 
 func clip(text string) string {

@@ -144,7 +144,7 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	token := s.acquire(ci, "/deploy", engine.Shared)
 	s.apply(&engine.Convert{Request: s.of(ci), Owner: engine.OwnerID(s.sequence - 1), Path: "/deploy", Token: token, Mode: engine.Exclusive})
 	token++
-	s.apply(&engine.SetValue{Request: s.of(ci), Path: "/deploy", Token: token, Data: "a secret", GoesWithGrant: true})
+	s.apply(&engine.SetValue{Request: s.of(ci), Path: "/deploy", Token: token, Data: "a secret", Ephemeral: true})
 	s.apply(&engine.Release{Request: s.of(ci), Owner: engine.OwnerID(s.sequence - 3), Path: "/deploy", Token: token})
 
 	broken := s.acquire(ci, "/broken", engine.Exclusive)
@@ -156,12 +156,12 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.SetRules{Request: s.of(ops), Path: "/builds", Policy: engine.Priority})
 	s.apply(&engine.SetACL{Request: s.of(ops), List: authz.List{
 		Rules: []authz.Rule{
-			{Principal: "alice", Path: "/", Verbs: authz.Admin}, {Principal: "ci", Path: "/", Verbs: authz.Acquire | authz.Value},
+			{Principal: "alice", Path: "/", Permissions: authz.Admin}, {Principal: "ci", Path: "/", Permissions: authz.Acquire | authz.Value},
 		},
 		Revoked: []authz.Revoked{{Principal: "mallory", Before: 1}},
 	}})
 	s.apply(&engine.SetACL{Request: s.of(ops), Version: 1, List: authz.List{
-		Rules:  []authz.Rule{{Principal: "*", Path: "/", Verbs: authz.Acquire}, {Principal: "alice", Path: "/", Verbs: authz.Admin}},
+		Rules:  []authz.Rule{{Principal: "*", Path: "/", Permissions: authz.Acquire}, {Principal: "alice", Path: "/", Permissions: authz.Admin}},
 		Quotas: []authz.Quota{{Principal: "ci", Sessions: 100}},
 	}})
 	s.apply(&engine.Acquire{Request: s.of(ci), Owner: 99, Path: "/kept", Mode: engine.Exclusive, Persistent: true})
@@ -179,8 +179,8 @@ func TestEveryActionHasItsLine(t *testing.T) {
 		Action: audit.MembersChanged, Principal: "alice", Host: "laptop", Client: "alice@laptop[13] members",
 		Reason: "add n4 at 10.0.0.4:7411",
 	})
-	s.collector.Note(audit.Record{Action: audit.Refused, Principal: "ci", Path: "/secret", Reason: "no right to acquire"})
-	s.collector.Note(audit.Record{Action: audit.ConnectionRefused, Host: "192.0.2.7:5000", Reason: "unknown authority"})
+	s.collector.Note(audit.Record{Action: audit.Rejected, Principal: "ci", Path: "/secret", Reason: "no permission to acquire"})
+	s.collector.Note(audit.Record{Action: audit.ConnectionRejected, Host: "192.0.2.7:5000", Reason: "unknown authority"})
 	s.collector.Note(audit.Record{Action: audit.BackupSent, Principal: "alice", Host: "192.0.2.8:5000"})
 
 	got := s.lines()
@@ -319,8 +319,8 @@ func TestEventsThatFindNoRoomAreCounted(t *testing.T) {
 	assert.Len(t, splitLines(s.lines()), 1, "there is room again")
 }
 
-// Anybody can cause refusals, so they must not push everything else out of the log.
-func TestRefusalsAreLimited(t *testing.T) {
+// Anybody can cause rejections, so they must not push everything else out of the log.
+func TestRejectionsAreLimited(t *testing.T) {
 	now := noon
 	c := audit.NewCollector("n1", 1, audit.Position{}, audit.Position{}, func() time.Time { return now })
 	take := func() (records []audit.Record) {
@@ -329,26 +329,26 @@ func TestRefusalsAreLimited(t *testing.T) {
 		return records
 	}
 	for range 1000 {
-		c.Note(audit.Record{Action: audit.ConnectionRefused, Reason: strings.Repeat("ä", 10_000)})
+		c.Note(audit.Record{Action: audit.ConnectionRejected, Reason: strings.Repeat("ä", 10_000)})
 	}
 	first := take()
 	require.Len(t, first, 20)
 	assert.Less(t, len(first[0].Reason), 600)
-	c.Note(audit.Record{Action: audit.Refused, Principal: "ci"})
+	c.Note(audit.Record{Action: audit.Rejected, Principal: "ci"})
 	require.Len(t, take(), 1, "another principal's")
 	now = now.Add(time.Second)
-	c.Note(audit.Record{Action: audit.ConnectionRefused})
-	c.Note(audit.Record{Action: audit.ConnectionRefused})
+	c.Note(audit.Record{Action: audit.ConnectionRejected})
+	c.Note(audit.Record{Action: audit.ConnectionRejected})
 	next := take()
 	require.Len(t, next, 1)
 	assert.EqualValues(t, 980, next[0].Lost)
 	now = now.Add(time.Minute)
 	rest := take()
-	require.Len(t, rest, 1, "no further refusal tells of the last one")
+	require.Len(t, rest, 1, "no further rejection tells of the last one")
 	assert.Equal(t, audit.Gap, rest[0].Action)
 	assert.EqualValues(t, 1, rest[0].Lost)
 	now = now.Add(-24 * 365 * time.Hour) // the clock was wrong
-	c.Note(audit.Record{Action: audit.ConnectionRefused})
+	c.Note(audit.Record{Action: audit.ConnectionRejected})
 	require.Len(t, take(), 1)
 }
 

@@ -7,10 +7,10 @@ import (
 
 // Merge combines what several nodes found for one query. Records of the same event become one. Something is
 // missing only if it is missing on all nodes.
-func Merge(answers []Found, limit int) Found {
+func Merge(responses []Found, limit int) Found {
 	var all Found
-	for i := range answers {
-		a := &answers[i]
+	for i := range responses {
+		a := &responses[i]
 		all.Hits = append(all.Hits, a.Hits...)
 		// A node that stopped early knows more than it sent, but nothing that is later than Next.
 		if a.Next.Compare(all.Next) > 0 {

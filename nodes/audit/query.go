@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// DefaultPage is how many records an answer has by default.
+	// DefaultPage is how many records a response has by default.
 	DefaultPage = 200
-	// MaxPage is the maximum number of records in an answer.
+	// MaxPage is the maximum number of records in a response.
 	MaxPage = 1000
-	// pageBytes is the approximate size at which an answer ends even if it has few records. Answers
+	// pageBytes is the approximate size at which a response ends even if it has few records. Answers
 	// travel between nodes on the stream that also carries quorum checks.
 	pageBytes = 96 << 10
 )
@@ -61,7 +61,7 @@ func (q *Query) Matches(r *Record) bool {
 	return lockpath.Contains(q.Prefix, r.Path)
 }
 
-// Concerns reports whether an answer to the query may lack something if records of an account are missing. Of says which;
+// Concerns reports whether a response to the query may lack something if records of an account are missing. Of says which;
 // if it is empty, all are.
 func (q *Query) Concerns(of Action, principal string) bool {
 	if of == "" {
@@ -163,7 +163,7 @@ type Span struct {
 	Since     time.Time
 }
 
-// Found is the answer to a Query.
+// Found is the response to a Query.
 type Found struct {
 	// Hits has the latest record first.
 	Hits []Hit

@@ -46,8 +46,8 @@ const (
 	ValueCleared Action = "value-cleared"
 	// PolicySet: Path, Reason (the rules that apply now).
 	PolicySet Action = "policy-set"
-	// RightsSet: Path ("/"), Reason (what was given and taken away).
-	RightsSet Action = "rights-set"
+	// PermissionsSet: Path ("/"), Reason (what was given and taken away).
+	PermissionsSet Action = "permissions-set"
 	// RoutesSet: Path ("/" or a namespace), Reason (what is new in the table of a federation).
 	RoutesSet Action = "routes-set"
 	// SessionOpened, SessionEnded and SessionExpired have no other fields.
@@ -62,11 +62,11 @@ const (
 	// BackupSent: Host (the address). The client copied the whole state, or a part of it. Only the node that sent
 	// it records it.
 	BackupSent Action = "backup-sent"
-	// Refused: Host (the address, unless another node relayed the request), Path, Reason. The principal had no right
-	// to do it. Only the node that refused it records it.
-	Refused Action = "refused"
-	// ConnectionRefused: Host (the address), Reason. Only the node that refused it records it.
-	ConnectionRefused Action = "connection-refused"
+	// Rejected: Host (the address, unless another node relayed the request), Path, Reason. The principal had no permission
+	// to do it. Only the node that rejected it records it.
+	Rejected Action = "rejected"
+	// ConnectionRejected: Host (the address), Reason. Only the node that rejected it records it.
+	ConnectionRejected Action = "connection-rejected"
 	// Gap: After, Reason. Records between After and the position are missing here: all, or, with Of, Lost records of one
 	// Account, the first of them at Since.
 	Gap Action = "gap"
@@ -75,8 +75,9 @@ const (
 // Actions lists all actions except Gap.
 func Actions() []Action {
 	return []Action{
-		Granted, Converted, Released, Expired, Revoking, Revoked, Broken, KeyDropped, LeftLocked, ValueSet, ValueCleared, PolicySet, RightsSet,
-		SessionOpened, SessionEnded, SessionExpired, LeaseQueued, MembersChanged, BackupSent, Refused, ConnectionRefused,
+		Granted, Converted, Released, Expired, Revoking, Revoked, Broken, KeyDropped, LeftLocked, ValueSet, ValueCleared, PolicySet,
+		PermissionsSet,
+		SessionOpened, SessionEnded, SessionExpired, LeaseQueued, MembersChanged, BackupSent, Rejected, ConnectionRejected,
 		RoutesSet,
 	}
 }
@@ -116,8 +117,8 @@ type Record struct {
 	// choose them. Credential is the serial number of a certificate, or "password:" and the ID of a password.
 	Address    string `json:"address,omitempty"`
 	Credential string `json:"credential,omitempty"`
-	// Lost counts the missing records of a Gap, if the node knows the number. With Refused and
-	// ConnectionRefused, it counts similar records that were left out before this one.
+	// Lost counts the missing records of a Gap, if the node knows the number. With Rejected and
+	// ConnectionRejected, it counts similar records that were left out before this one.
 	Lost uint64 `json:"lost,omitempty"`
 	// Of is set if a Gap lacks only records of one Account, whose Principal is empty for those that wrote little.
 	Of Action `json:"of,omitempty"`

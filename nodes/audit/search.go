@@ -54,7 +54,7 @@ type search struct {
 	first Record
 }
 
-// part searches one part from its end. It returns true if the answer is full.
+// part searches one part from its end. It returns true if the response is full.
 func (s *search) part(text []byte) (full bool) {
 	first := First(text)
 	if first.Action == "" {
@@ -82,7 +82,7 @@ func (s *search) part(text []byte) (full bool) {
 	return false
 }
 
-// take adds a record to the answer if the query selects it. It returns true if the answer is full.
+// take adds a record to the response if the query selects it. It returns true if the response is full.
 func (s *search) take(r *Record, line []byte) (full bool) {
 	seen := s.query.Before != Position{} && r.Compare(s.query.Before) >= 0
 	if r.Action == Gap && r.After != nil && !seen && s.query.Concerns(r.Of, r.Principal) {

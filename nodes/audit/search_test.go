@@ -158,7 +158,7 @@ func TestWhatIsMissingOfAPrincipalIsCounted(t *testing.T) {
 	}
 	files := []string{
 		fileOf(7, 9) + gap(audit.Use, "mallory", 7, 9, 20),
-		fileOf(1, 6) + gap(audit.Use, "mallory", 2, 6, 10) + gap(audit.Refused, "eve", 2, 6, 5),
+		fileOf(1, 6) + gap(audit.Use, "mallory", 2, 6, 10) + gap(audit.Rejected, "eve", 2, 6, 5),
 	}
 	search := func(q audit.Query, files ...string) audit.Found {
 		q.Prefix, q.Limit = "/", 100
@@ -176,7 +176,7 @@ func TestWhatIsMissingOfAPrincipalIsCounted(t *testing.T) {
 		return all
 	}
 	own := search(audit.Query{}, files...)
-	assert.Equal(t, []string{"30 use of mallory, 2 to 9", "5 refused of eve, 2 to 6"}, missing(own))
+	assert.Equal(t, []string{"30 use of mallory, 2 to 9", "5 rejected of eve, 2 to 6"}, missing(own))
 	assert.Empty(t, missing(search(audit.Query{Actions: []audit.Action{audit.Broken}}, files...)))
 	assert.Equal(t, missing(own)[:1], missing(search(audit.Query{Actions: []audit.Action{audit.Granted}, Principal: "mallory"}, files...)))
 	assert.Empty(t, missing(search(audit.Query{Actions: []audit.Action{audit.Granted}, Principal: "ci"}, files...)))
@@ -185,10 +185,10 @@ func TestWhatIsMissingOfAPrincipalIsCounted(t *testing.T) {
 	fewer := search(audit.Query{}, fileOf(1, 9)+gap(audit.Use, "mallory", 4, 8, 12))
 	assert.Equal(t, missing(own), missing(audit.Merge([]audit.Found{own, own}, 100)))
 	assert.Empty(t, missing(audit.Merge([]audit.Found{own, whole}, 100)))
-	assert.Equal(t, []string{"30 use of mallory, 2 to 5", "5 refused of eve, 2 to 5"}, missing(audit.Merge([]audit.Found{down, own}, 100)))
+	assert.Equal(t, []string{"30 use of mallory, 2 to 5", "5 rejected of eve, 2 to 5"}, missing(audit.Merge([]audit.Found{down, own}, 100)))
 	assert.Equal(t, []string{"12 use of mallory, 4 to 8"}, missing(audit.Merge([]audit.Found{own, fewer}, 100)))
-	answer := audit.Answer(&own)
-	assert.Equal(t, missing(own), missing(audit.FromAnswer(answer)))
+	response := audit.Respond(&own)
+	assert.Equal(t, missing(own), missing(audit.FromResponse(response)))
 }
 
 // A restarted node may not know who revoked a grant. Another one does.
@@ -196,8 +196,8 @@ func TestMergePrefersTheRecordThatNamesTheOperator(t *testing.T) {
 	hit := func(by string) audit.Found {
 		return audit.Found{Hits: []audit.Hit{{Record: audit.Record{By: by, Position: audit.Position{Epoch: 1, Index: 3}}}}}
 	}
-	for _, answers := range [][]audit.Found{{hit(""), hit("alice")}, {hit("alice"), hit("")}} {
-		all := audit.Merge(answers, 10)
+	for _, responses := range [][]audit.Found{{hit(""), hit("alice")}, {hit("alice"), hit("")}} {
+		all := audit.Merge(responses, 10)
 		require.Len(t, all.Hits, 1)
 		assert.Equal(t, "alice", all.Hits[0].By)
 	}
@@ -207,12 +207,12 @@ func TestMergePrefersTheRecordThatNamesTheOperator(t *testing.T) {
 func TestMergeOrdersByTimeWhatOnlyOneNodeHas(t *testing.T) {
 	hit := func(node string, n uint32, second int) audit.Hit {
 		return audit.Hit{Record: audit.Record{
-			Time: noon.Add(time.Duration(second) * time.Second), Action: audit.Refused,
+			Time: noon.Add(time.Duration(second) * time.Second), Action: audit.Rejected,
 			Position: audit.Position{Epoch: 1, Index: 3, N: n, Node: node},
 		}}
 	}
 	logged := audit.Hit{Record: audit.Record{Time: noon.Add(time.Hour), Position: audit.Position{Epoch: 1, Index: 3, N: 1}}}
-	answers := []audit.Found{
+	responses := []audit.Found{
 		{Hits: []audit.Hit{hit("n1", 2, 41), hit("n1", 1, 39), logged}},
 		{Hits: []audit.Hit{hit("n2", 2, 42), hit("n2", 1, 40), logged}},
 	}
@@ -222,9 +222,9 @@ func TestMergeOrdersByTimeWhatOnlyOneNodeHas(t *testing.T) {
 		}
 		return all
 	}
-	assert.Equal(t, []int{42, 41, 40, 39, 3600}, seconds(audit.Merge(answers, 10)))
+	assert.Equal(t, []int{42, 41, 40, 39, 3600}, seconds(audit.Merge(responses, 10)))
 
-	page := audit.Merge(answers, 3)
+	page := audit.Merge(responses, 3)
 	assert.Equal(t, []int{42, 41, 40}, seconds(page))
 	assert.Equal(t, "n1", page.Next.Node, "the next page begins after the last place, not after the earliest time")
 }
@@ -242,7 +242,7 @@ func FuzzSearch(f *testing.F) {
 		for _, h := range found.Hits {
 			require.True(t, q.Matches(&h.Record), fmt.Sprint(h.Record))
 		}
-		answer := audit.Answer(&found)
-		require.Len(t, audit.FromAnswer(answer).Hits, len(found.Hits))
+		response := audit.Respond(&found)
+		require.Len(t, audit.FromResponse(response).Hits, len(found.Hits))
 	})
 }

@@ -86,7 +86,7 @@ func (t *Translator) ended(r *Record, ev *item) {
 		if dropped(ev.client, ev.revoker) {
 			r.Action = KeyDropped
 		}
-	case engine.EndSessionExpired, engine.EndHoldEnded, engine.EndAbandoned:
+	case engine.EndSessionExpired, engine.EndHoldExpired, engine.EndAbandoned:
 		r.Action = Expired
 	default:
 		r.Action = Released

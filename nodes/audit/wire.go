@@ -17,7 +17,7 @@ const maxActions = 64
 func FromRequest(m *lockstepv1.ListHistory) (Query, error) {
 	q := Query{
 		Prefix: m.GetPrefix(), Exact: m.GetExact(), Principal: m.GetPrincipal(), Before: fromPosition(m.GetBefore()), Limit: int(m.GetLimit()),
-		Since: fromUnix(m.GetSinceNs()), Timeout: time.Duration(m.GetWaitNs()) / 2, // the answer takes time, too
+		Since: fromUnix(m.GetSinceNs()), Timeout: time.Duration(m.GetWaitNs()) / 2, // the response takes time, too
 	}
 	q.Limit = min(cmp.Or(q.Limit, DefaultPage), MaxPage)
 	if err := lockpath.ValidatePrefix(q.Prefix); err != nil {
@@ -35,8 +35,8 @@ func FromRequest(m *lockstepv1.ListHistory) (Query, error) {
 	return q, nil
 }
 
-// Answer translates a search result.
-func Answer(f *Found) *lockstepv1.History {
+// Respond translates a search result.
+func Respond(f *Found) *lockstepv1.History {
 	m := &lockstepv1.History{Next: position(f.Next)}
 	for i := range f.Hits {
 		m.Records = append(m.Records, f.Hits[i].Line)
@@ -50,8 +50,8 @@ func Answer(f *Found) *lockstepv1.History {
 	return m
 }
 
-// FromAnswer translates the answer of another node. It ignores records that it cannot read.
-func FromAnswer(m *lockstepv1.History) Found {
+// FromResponse translates the response of another node. It ignores records that it cannot read.
+func FromResponse(m *lockstepv1.History) Found {
 	f := Found{Next: fromPosition(m.GetNext())}
 	for _, line := range m.GetRecords() {
 		if r, err := ParseLine(line); err == nil {

@@ -50,7 +50,7 @@ func TestBackupIsReadAsItWasWritten(t *testing.T) {
 	assert.Equal(t, want, h)
 }
 
-// requireDamaged asserts that both readers refuse a file with one of the errors.
+// requireDamaged asserts that both readers reject a file with one of the errors.
 func requireDamaged(t *testing.T, data []byte, what string, at int, allowed ...error) {
 	t.Helper()
 	_, _, read := Read(bytes.NewReader(data))
@@ -64,7 +64,7 @@ func requireDamaged(t *testing.T, data []byte, what string, at int, allowed ...e
 	}
 }
 
-func TestFileThatWasCutIsRefused(t *testing.T) {
+func TestFileThatWasCutIsRejected(t *testing.T) {
 	data, _ := small(t)
 	for n := range data {
 		if n == 0 {
@@ -76,7 +76,7 @@ func TestFileThatWasCutIsRefused(t *testing.T) {
 	requireDamaged(t, append(bytes.Clone(data), 0), "one byte more than", len(data), ErrDamaged)
 }
 
-func TestFileWithAWrongByteIsRefused(t *testing.T) {
+func TestFileWithAWrongByteIsRejected(t *testing.T) {
 	data, _ := small(t)
 	for i := range data {
 		bad := bytes.Clone(data)
@@ -104,7 +104,7 @@ func TestForeignAndNewerFilesSaySo(t *testing.T) {
 	require.ErrorIs(t, err, ErrVersion)
 }
 
-func TestPreReleaseBackupsAreRefused(t *testing.T) {
+func TestPreReleaseBackupsAreRejected(t *testing.T) {
 	data, _ := small(t)
 	old := bytes.Replace(data, []byte("BACKUP 4"), []byte("BACKUP 3"), 1)
 	requireDamaged(t, old, "format", 1, ErrVersion)

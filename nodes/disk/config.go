@@ -35,15 +35,15 @@ func DefaultConfig() Config {
 // Validate returns an error that names an invalid field and the reason.
 func (c Config) Validate() error {
 	var problems []error
-	refuse := func(bad bool, format string, args ...any) {
+	reject := func(bad bool, format string, args ...any) {
 		if bad {
 			problems = append(problems, fmt.Errorf("disk: "+format, args...))
 		}
 	}
-	refuse(c.Directory == "", "Directory is empty")
-	refuse(c.Identity.Cluster == "", "Identity.Cluster is empty")
-	refuse(c.Identity.Node == "", "Identity.Node is empty")
-	refuse(c.SegmentSize < minSegment || c.SegmentSize > maxSegment,
+	reject(c.Directory == "", "Directory is empty")
+	reject(c.Identity.Cluster == "", "Identity.Cluster is empty")
+	reject(c.Identity.Node == "", "Identity.Node is empty")
+	reject(c.SegmentSize < minSegment || c.SegmentSize > maxSegment,
 		"SegmentSize %d is outside the range %d..%d", c.SegmentSize, minSegment, maxSegment)
 	return errors.Join(problems...)
 }

@@ -75,7 +75,7 @@ func TestNewDirectoryWithoutEpochIsTheFirst(t *testing.T) {
 	require.NoError(t, d.Close())
 }
 
-func TestForeignDirectoryIsRefused(t *testing.T) {
+func TestForeignDirectoryIsRejected(t *testing.T) {
 	cfg := testConfig(t)
 	require.NoError(t, mustOpen(t, cfg).Close())
 	for name, change := range map[string]func(*Identity){
@@ -93,7 +93,7 @@ func TestForeignDirectoryIsRefused(t *testing.T) {
 	}
 }
 
-func TestSecondProcessIsRefused(t *testing.T) {
+func TestSecondProcessIsRejected(t *testing.T) {
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)
 	cannotOpen(t, cfg, ErrLocked, cfg.Directory)
@@ -101,7 +101,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 	require.NoError(t, mustOpen(t, cfg).Close())
 }
 
-func TestDamagedIdentityIsRefused(t *testing.T) {
+func TestDamagedIdentityIsRejected(t *testing.T) {
 	for name, content := range map[string]string{
 		"empty":         "",
 		"no JSON":       "node=n1",
@@ -125,7 +125,7 @@ func TestDamagedIdentityIsRefused(t *testing.T) {
 	})
 }
 
-func TestOtherFormatsAreRefused(t *testing.T) {
+func TestOtherFormatsAreRejected(t *testing.T) {
 	for advice, content := range map[string]string{
 		"start a new cluster": `{"format":4,"cluster":"c1","node":"n1","retired":3}`,
 		"upgrade this node":   `{"format":6,"cluster":"c1","node":"n1","color":"red"}`,
@@ -147,7 +147,7 @@ func TestReadIdentity(t *testing.T) {
 	require.Equal(t, testIdentity, identity)
 }
 
-func TestTooLittleSpaceIsRefused(t *testing.T) {
+func TestTooLittleSpaceIsRejected(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.MinFree = 1 << 62
 	cannotOpen(t, cfg, ErrNoSpace, cfg.Directory, "free some space")
@@ -274,7 +274,7 @@ func TestUnfinishedSnapshotLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestDamagedSnapshotIsRefused(t *testing.T) {
+func TestDamagedSnapshotIsRejected(t *testing.T) {
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)
 	id := snapshotOf(t, d, 10, "the state")
@@ -283,21 +283,21 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, d.Close())
 
-	refused := func(t *testing.T, content []byte) {
+	rejected := func(t *testing.T, content []byte) {
 		t.Helper()
 		require.NoError(t, os.WriteFile(path, content, 0o600))
 		cannotOpen(t, cfg, ErrDamaged, path)
 	}
 	t.Run("torn anywhere", func(t *testing.T) {
 		for length := range whole {
-			refused(t, whole[:length])
+			rejected(t, whole[:length])
 		}
 	})
 	t.Run("any flipped bit", func(t *testing.T) {
 		for i := range whole {
 			flipped := bytes.Clone(whole)
 			flipped[i] ^= 4
-			refused(t, flipped)
+			rejected(t, flipped)
 		}
 	})
 	t.Run("under another name", func(t *testing.T) {

@@ -36,8 +36,8 @@ const (
 	Relays
 	// Frames are the bytes of buffers for requests that are incomplete or wait for the leader.
 	Frames
-	// Answers are the bytes of answers and events that clients have not read yet.
-	Answers
+	// Responses are the bytes of answers and events that clients have not read yet.
+	Responses
 	// Reads are reads in progress.
 	Reads
 	// Bindings are the sessions that clients use, for each of their connections and streams.
@@ -54,7 +54,7 @@ var texts = [kinds]struct{ label, name, advice string }{
 	Streams:     {"streams", "streams", "close some, or use another node"},
 	Relays:      {"relays", "streams relayed to the leader", "close some, or connect to the leader"},
 	Frames:      {"request_bytes", "bytes of unfinished requests", "send fewer large requests at once"},
-	Answers:     {"answer_bytes", "bytes of unread answers", "read them first"},
+	Responses:   {"response_bytes", "bytes of unread answers", "read them first"},
 	Reads:       {"reads", "reads in progress", "wait for some of them"},
 	Bindings:    {"bindings", "sessions bound on connections", "close connections that you do not need"},
 	Searches:    {"searches", "searches of the audit log in progress", "wait for one of them"},
@@ -86,7 +86,7 @@ func DefaultLimits() Limits {
 		Streams:     48 << 10,
 		Relays:      6 << 10,
 		Frames:      128 << 20,
-		Answers:     128 << 20,
+		Responses:   128 << 20,
 		Reads:       16 << 10,
 		Bindings:    512 << 10,
 		Searches:    2,
@@ -113,7 +113,7 @@ type Table struct {
 	// operator reports whether a principal may use what is reserved.
 	operator func(principal string) bool
 	used     [kinds]atomic.Int64
-	refused  [kinds]atomic.Uint64
+	rejected [kinds]atomic.Uint64
 
 	mu sync.Mutex
 	of map[string]*Account
@@ -178,7 +178,7 @@ func (a *Account) fits(k Kind, n int64) error {
 	if a.hasCapacity(k, n) {
 		return nil
 	}
-	a.table.refused[k].Add(1)
+	a.table.rejected[k].Add(1)
 	return &FullError{Principal: a.principal, Kind: k, Own: a.own[k].Load(), Max: a.table.limits[k]}
 }
 
@@ -201,13 +201,13 @@ func (a *Account) Full(k Kind) bool {
 	return !a.hasCapacity(k, 1)
 }
 
-// Usage is what all principals use together, and how often one was refused more.
+// Usage is what all principals use together, and how often one was rejected more.
 type Usage struct {
-	Used    int64
-	Refused uint64
+	Used     int64
+	Rejected uint64
 }
 
 // Usage returns the current usage of a kind.
 func (t *Table) Usage(k Kind) Usage {
-	return Usage{Used: t.used[k].Load(), Refused: t.refused[k].Load()}
+	return Usage{Used: t.used[k].Load(), Rejected: t.rejected[k].Load()}
 }

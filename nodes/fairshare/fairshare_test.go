@@ -18,7 +18,7 @@ func limits(limit int64) (l fairshare.Limits) {
 	return l
 }
 
-// take takes one by one until it is refused, and returns how many there were.
+// take takes one by one until it is rejected, and returns how many there were.
 func take(a *fairshare.Account) (n int) {
 	for a.Take(fairshare.Reads, 1) == nil {
 		n++
@@ -48,7 +48,7 @@ func TestEachNewcomerFindsRoom(t *testing.T) {
 	require.ErrorAs(t, table.Enter("a").Take(fairshare.Reads, 1), &full)
 	assert.Equal(t, `you have reached your current limit of reads in progress on this node: 600 (at most 600); `+
 		`wait for some of them (your principal is "a")`, full.Error())
-	assert.Equal(t, fairshare.Usage{Used: 1050, Refused: 4}, table.Usage(fairshare.Reads))
+	assert.Equal(t, fairshare.Usage{Used: 1050, Rejected: 4}, table.Usage(fairshare.Reads))
 }
 
 func TestProp_AllTogetherNeverUseMoreThanThereIs(t *testing.T) {

@@ -10,17 +10,17 @@ import (
 
 const (
 	// arrivingPerSecond is how many bytes of large requests a principal may send to a node in a second, unless it is an
-	// operator. Only changes of rights are large. The packets of somebody who sends faster would delay those of all others.
+	// operator. Only changes of permissions are large. The packets of somebody who sends faster would delay those of all others.
 	arrivingPerSecond = 1 << 20
 	// workShare is the inverse of the CPU fraction that a node spends on large answers for one principal.
 	workShare = 20
 	// workBurst is the CPU time that an idle principal may use without waiting.
 	workBurst = 200 * time.Millisecond
-	// smallWork is the CPU time up to which an answer is free. maxChargedWork is the highest charge for one answer, because
+	// smallWork is the CPU time up to which a response is free. maxChargedWork is the highest charge for one answer, because
 	// the process may have been stopped meanwhile.
 	smallWork      = 100 * time.Microsecond
 	maxChargedWork = 100 * time.Millisecond
-	// maxEstimate is the highest advance charge for an answer. A page of a listing takes less. A search of the history
+	// maxEstimate is the highest advance charge for a response. A page of a listing takes less. A search of the history
 	// can take much longer, but says nothing about the next reads.
 	maxEstimate = 2 * time.Millisecond
 )

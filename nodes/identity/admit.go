@@ -28,7 +28,7 @@ func (k *Keeper) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.
 	}
 	switch {
 	case problem != nil && (k.ready || about == node):
-		k.refused(node, problem)
+		k.rejected(node, problem)
 	case problem != nil:
 		k.wait(problem)
 	case !k.ready:
@@ -90,8 +90,8 @@ func (k *Keeper) newcomer(node string, intro *lockstepv1.Introduction) *lockstep
 	if len(members) == 0 {
 		return notYet("%s has just joined the cluster itself and does not know its members yet", k.cfg.Node)
 	}
-	if refused := k.checkEmptyDisk(node, intro.GetDisk(), members); refused != nil || k.ahead == nil && k.deps.Raft.Agreed() {
-		return refused
+	if rejected := k.checkEmptyDisk(node, intro.GetDisk(), members); rejected != nil || k.ahead == nil && k.deps.Raft.Agreed() {
+		return rejected
 	}
 	return notYet("%s does not know yet whether the cluster has agreed to the latest change of its members", k.cfg.Node)
 }
@@ -124,8 +124,8 @@ func (k *Keeper) join(node string, intro *lockstepv1.Introduction) *lockstepv1.P
 		}
 		return k.bootstrap() // the other members have completed the formation
 	}
-	if refused := k.invited(node, intro); refused != nil {
-		return refused
+	if rejected := k.invited(node, intro); rejected != nil {
+		return rejected
 	}
 	if k.ahead == nil || k.ahead.cluster != intro.GetClusterId() || find(k.ahead.members, node) == nil {
 		return notYet("%s joins cluster %q as soon as a majority of its voters says so, and not only %s", k.cfg.Node, k.cfg.Cluster, node)

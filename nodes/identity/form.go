@@ -67,8 +67,8 @@ func (k *Keeper) takenAlready() *lockstepv1.Problem {
 		if intro.GetClusterId() == "" || intro.GetForming() || intro.GetClusterId() == k.record.Cluster {
 			continue
 		}
-		if refused := k.invited(node, intro); refused != nil {
-			return refused
+		if rejected := k.invited(node, intro); rejected != nil {
+			return rejected
 		}
 		return notYet("%s joins cluster %q as soon as it is connected to %s again", k.cfg.Node, k.cfg.Cluster, node)
 	}
@@ -76,7 +76,7 @@ func (k *Keeper) takenAlready() *lockstepv1.Problem {
 }
 
 // existedBefore returns why no new cluster may be formed if a member sees traces of an earlier one, and otherwise nil. Supervisors
-// restart nodes on empty volumes without asking anybody, and an empty cluster would have none of the old locks and rights.
+// restart nodes on empty volumes without asking anybody, and an empty cluster would have none of the old locks and permissions.
 func (k *Keeper) existedBefore(members []member) *lockstepv1.Problem {
 	for _, m := range members {
 		traces := k.heard[m.Node].GetTraces()

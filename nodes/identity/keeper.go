@@ -70,7 +70,7 @@ type Deps struct {
 	Rand   *rand.Rand
 	Clock  clockwork.Clock
 	Logger *slog.Logger
-	// Changed is called when nodes that refused this one may now accept it. It must not block.
+	// Changed is called when nodes that rejected this one may now accept it. It must not block.
 	Changed func()
 	// Halt stops the process at once. It must not return.
 	Halt func(reason error)
@@ -106,7 +106,7 @@ type Keeper struct {
 	ready bool
 	// waits is the reason why the node does not take part yet.
 	waits string
-	// logged holds the refusals logged since the time in since.
+	// logged holds the rejections logged since the time in since.
 	logged map[string]bool
 	since  time.Time
 	// haltAt is zero unless this process has found that its disk is an old copy.
@@ -181,7 +181,7 @@ func (k *Keeper) Members() []*lockstepv1.DiskMember {
 	return k.members()
 }
 
-// Disk returns the disk ID that a node named when it was last accepted, or "" if it never was. A refusal does not change that, because
+// Disk returns the disk ID that a node named when it was last accepted, or "" if it never was. A rejection does not change that, because
 // the accepted connection may still be in use. The node may have lost the disk since.
 func (k *Keeper) Disk(node string) string {
 	k.mu.Lock()
@@ -219,8 +219,8 @@ func (k *Keeper) Overhear(node string, intro *lockstepv1.Introduction) {
 	}
 }
 
-// Refused records that another node refused this one without introducing itself.
-func (k *Keeper) Refused(why *lockstepv1.Problem) {
+// Rejected records that another node rejected this one without introducing itself.
+func (k *Keeper) Rejected(why *lockstepv1.Problem) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.ready {
@@ -362,14 +362,14 @@ func (k *Keeper) wait(why *lockstepv1.Problem) {
 	k.deps.Logger.Warn("this node cannot take part in a cluster", "reason", k.waits)
 }
 
-// refused logs that this node has refused another one.
-func (k *Keeper) refused(node string, why *lockstepv1.Problem) {
+// rejected logs that this node has rejected another one.
+func (k *Keeper) rejected(node string, why *lockstepv1.Problem) {
 	switch {
 	case !k.shouldLog(why.GetDetail()):
 	case why.GetCode() == pending:
 		k.deps.Logger.Info("a node has to wait", "peer", node, "reason", why.GetDetail())
 	default:
-		k.deps.Logger.Warn("refused a node", "peer", node, "reason", why.GetDetail())
+		k.deps.Logger.Warn("rejected a node", "peer", node, "reason", why.GetDetail())
 	}
 }
 

@@ -105,23 +105,23 @@ func begin(node string, d *disk) (*process, error) {
 	return p, err
 }
 
-// meet introduces two nodes to each other, and returns why each one refused the other. The others answer if they
+// meet introduces two nodes to each other, and returns why each one rejected the other. The others answer if they
 // are asked.
-func meet(a, b *process, others ...*process) (refusedB, refusedA *lockstepv1.Problem) {
+func meet(a, b *process, others ...*process) (rejectedB, rejectedA *lockstepv1.Problem) {
 	fromA, fromB := a.Introduce(b.node), b.Introduce(a.node)
 	return a.hear(b.node, fromB, others...), b.hear(a.node, fromA, others...)
 }
 
-// hear returns why a node refuses another one. If the node needs witnesses, it asks the others.
+// hear returns why a node rejects another one. If the node needs witnesses, it asks the others.
 func (p *process) hear(from string, intro *lockstepv1.Introduction, others ...*process) *lockstepv1.Problem {
 	if ask := p.Witnesses(from, intro); ask != nil {
-		answers := make(map[string]*lockstepv1.Introduction)
+		responses := make(map[string]*lockstepv1.Introduction)
 		for _, other := range others {
 			if ask[other.node] != "" {
-				answers[other.node] = other.Introduce(p.node)
+				responses[other.node] = other.Introduce(p.node)
 			}
 		}
-		p.Confirm(from, intro, answers)
+		p.Confirm(from, intro, responses)
 	}
 	return p.Admit(from, intro)
 }
@@ -155,7 +155,7 @@ func withDisk(members []raftwire.Server, node, disk string) []raftwire.Server {
 }
 
 // A replaced disk lacks everything that its node has acknowledged since the replacement.
-func TestReplacedDiskIsRefused(t *testing.T) {
+func TestReplacedDiskIsRejected(t *testing.T) {
 	n1, n2, n3 := formed(t)
 	replaced := withDisk(n1.disk.members, "n3", "another disk")
 	n1.disk.append(2, replaced...)
@@ -178,13 +178,13 @@ func TestFaultOfAnotherNodeIsNotItsOwn(t *testing.T) {
 	n2.disk.append(2, withDisk(n1.disk.members, "n3", "another disk")...)
 	old, returned := start(t, "n3", n3.disk), start(t, "n2", n2.disk)
 	before := returned.NotReadyReason()
-	refused, _ := meet(returned, old)
-	assert.Contains(t, refused.GetDetail(), "members replace n3")
+	rejected, _ := meet(returned, old)
+	assert.Contains(t, rejected.GetDetail(), "members replace n3")
 	assert.Equal(t, before, returned.NotReadyReason())
 }
 
 // A node that lags may know only the former disk of another node. The other node can ignore that.
-func TestNodeThatLagsDoesNotRefuseTheNewerDisk(t *testing.T) {
+func TestNodeThatLagsDoesNotRejectTheNewerDisk(t *testing.T) {
 	n1, n2, n3 := formed(t)
 	fresh := start(t, "n3", n3.disk.copied())
 	meet(n2, fresh)
@@ -195,7 +195,7 @@ func TestNodeThatLagsDoesNotRefuseTheNewerDisk(t *testing.T) {
 	assert.Nil(t, own)
 }
 
-func TestLogWithoutIdentityIsRefused(t *testing.T) {
+func TestLogWithoutIdentityIsRejected(t *testing.T) {
 	n1, _, _ := formed(t)
 	delete(n1.disk.kept, recordKey)
 	_, err := begin("n1", n1.disk)
@@ -249,12 +249,12 @@ func TestOldCopyIsFoundHoweverOftenItIsStarted(t *testing.T) {
 		process = start(t, "n3", old)
 	}
 	require.Empty(t, process.halted)
-	refused, _ := meet(n1, process)
-	assert.Contains(t, refused.GetDetail(), "members replace n3")
+	rejected, _ := meet(n1, process)
+	assert.Contains(t, rejected.GetDetail(), "members replace n3")
 	process.clock.Advance(quorumWait)
 	process.Proceed()
-	_, refused = meet(n2, process)
-	require.NotNil(t, refused, "it uses no connection until it halts")
+	_, rejected = meet(n2, process)
+	require.NotNil(t, rejected, "it uses no connection until it halts")
 	require.False(t, process.Ready())
 	process.Proceed()
 	require.Empty(t, process.halted, "its introduction must still reach the node that reports the copy")
@@ -304,21 +304,21 @@ func TestEmptyDiskWaitsForTheClusterToAgree(t *testing.T) {
 	n1.disk.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n2", Address: "n2:1", Joining: true})
 	n1.disk.undecided = true
 	n2 := start(t, "n2", nil)
-	refused, _ := meet(n1, n2)
-	assert.Contains(t, refused.GetDetail(), "whether the cluster has agreed")
+	rejected, _ := meet(n1, n2)
+	assert.Contains(t, rejected.GetDetail(), "whether the cluster has agreed")
 	assert.Empty(t, n2.ClusterID(), "the leader may lose the change")
 	n1.disk.undecided = false
-	refused, _ = meet(n1, n2)
-	assert.Nil(t, refused)
+	rejected, _ = meet(n1, n2)
+	assert.Nil(t, rejected)
 }
 
 // The accepted connection stays open, so no further introduction would make the disk known again.
-func TestRefusalOfAnotherConnectionKeepsTheDiskKnown(t *testing.T) {
+func TestRejectionOfAnotherConnectionKeepsTheDiskKnown(t *testing.T) {
 	n1, _, _ := formed(t)
 	n1.disk.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n2", Address: "n2:1", Joining: true})
 	n2 := start(t, "n2", nil)
-	refused, _ := meet(n1, n2)
-	require.Nil(t, refused)
+	rejected, _ := meet(n1, n2)
+	require.Nil(t, rejected)
 
 	n1.disk.undecided = true
 	require.NotNil(t, n1.hear("n2", n2.Introduce("n1")))
@@ -329,9 +329,9 @@ func TestRefusalOfAnotherConnectionKeepsTheDiskKnown(t *testing.T) {
 	assert.Equal(t, n2.Disk("n2"), n1.Disk("n2"), "the introduction of an earlier process arrives late")
 }
 
-// An introduction from a refused node does not count towards the majority that a restarted node
+// An introduction from a rejected node does not count towards the majority that a restarted node
 // waits for.
-func TestRefusedNodesDoNotLetANodeReturn(t *testing.T) {
+func TestRejectedNodesDoNotLetANodeReturn(t *testing.T) {
 	n1, _, _ := formed(t)
 	returned := start(t, "n1", n1.disk)
 	returned.clock.Advance(quorumWait)
@@ -354,8 +354,8 @@ func TestWitnessesMayDisagreeAboutOthers(t *testing.T) {
 	back := start(t, "n3", n3.disk)
 	assert.Contains(t, back.hear("n4", n4.Introduce("n3")).GetDetail(), "does not know n4", "nobody confirms it")
 	back.clock.Advance(quorumWait)
-	refused := back.hear("n4", n4.Introduce("n3"), n1)
-	assert.NotContains(t, refused.GetDetail(), "does not know")
+	rejected := back.hear("n4", n4.Introduce("n3"), n1)
+	assert.NotContains(t, rejected.GetDetail(), "does not know")
 	assert.False(t, back.NonMember("n4"))
 	assert.True(t, back.NonMember("n5"))
 }

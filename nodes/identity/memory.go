@@ -13,7 +13,7 @@ func (m memory) message() *lockstepv1.DiskMemory {
 	return &lockstepv1.DiskMemory{Disk: m.Disk, Start: m.Start, Process: m.Process, Term: m.Term, Index: m.Index}
 }
 
-// haltDelay is how long a process on an old copy lives on, if it does not take part yet. It refuses all connections meanwhile. Its
+// haltDelay is how long a process on an old copy lives on, if it does not take part yet. It rejects all connections meanwhile. Its
 // introduction must still reach the node that knows better, which then reports the copy.
 const haltDelay = 100 * time.Millisecond
 

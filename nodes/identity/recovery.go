@@ -103,7 +103,7 @@ func (k *Keeper) recoveryWaitReason() string {
 }
 
 // yield halts this node if another cluster continues from the same one, and has more right to. Nodes
-// with data of the old cluster have no such right, and neither have nodes that were not members of it: they may
+// with data of the old cluster have no such permission, and neither have nodes that were not members of it: they may
 // belong to a cluster of the same name that was restored for a test. k.mu is held.
 func (k *Keeper) yield(node string, intro *lockstepv1.Introduction) {
 	mine := k.alone()
@@ -124,7 +124,7 @@ func (k *Keeper) yield(node string, intro *lockstepv1.Introduction) {
 		k.cfg.Cluster, epoch, node, k.cfg.Node)
 	if own := k.record.Alone; own.Served && epoch < own.Epoch {
 		k.record.Outdated += fmt.Sprintf("; %s has served in epoch %d, which is later, "+
-			"so its clients refuse the surviving cluster, and fenced resources refuse that cluster's tokens: "+
+			"so its clients reject the surviving cluster, and fenced resources reject that cluster's tokens: "+
 			"save a snapshot of that cluster, and restore it, which begins an epoch above both", k.cfg.Node, own.Epoch)
 	}
 	save(k.deps.Raft, recordKey, k.record)

@@ -117,8 +117,8 @@ func (k *Keeper) invited(node string, intro *lockstepv1.Introduction) *lockstepv
 			return notYet("%s has just joined cluster %q itself, and %s waits for a node that has data", node, k.cfg.Cluster, k.cfg.Node)
 		}
 	}
-	if refused := k.checkEmptyDisk(k.cfg.Node, k.record.Disk, intro.GetMembers()); refused != nil || !intro.GetUnsettled() {
-		return refused
+	if rejected := k.checkEmptyDisk(k.cfg.Node, k.record.Disk, intro.GetMembers()); rejected != nil || !intro.GetUnsettled() {
+		return rejected
 	}
 	return notYet("%s does not join cluster %q yet: %s has no leader, or does not know whether the latest change of the members is committed",
 		k.cfg.Node, k.cfg.Cluster, node)

@@ -16,9 +16,9 @@ func TestNodeWaitsForOneThatHasData(t *testing.T) {
 	n2, n3 := start(t, "n2", nil), start(t, "n3", nil)
 	intro := n2.Introduce("n3")
 	intro.ClusterId = "restored" // as after its introduction to the restored node
-	refused := n3.Admit("n2", intro)
-	require.NotNil(t, refused)
-	assert.Equal(t, pending, refused.GetCode(), refused.GetDetail())
+	rejected := n3.Admit("n2", intro)
+	require.NotNil(t, rejected)
+	assert.Equal(t, pending, rejected.GetCode(), rejected.GetDetail())
 	assert.Contains(t, n3.NotReadyReason(), "waits for a node that has data")
 }
 

@@ -90,11 +90,11 @@ func (c *Caller) read(frames *transport.FrameReader) {
 		if f.GetId() == 0 && f.GetSessionEvents() != nil {
 			c.pushed = append(c.pushed, f.GetSessionEvents())
 		}
-		answer := c.open[f.GetId()]
+		response := c.open[f.GetId()]
 		delete(c.open, f.GetId())
 		c.mu.Unlock()
-		if answer != nil {
-			answer <- f
+		if response != nil {
+			response <- f
 		}
 	}
 }
@@ -103,8 +103,8 @@ func (c *Caller) end() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ended = true
-	for _, answer := range c.open {
-		close(answer)
+	for _, response := range c.open {
+		close(response)
 	}
 	clear(c.open)
 	close(c.done)
@@ -123,8 +123,8 @@ func (c *Caller) Send(body *lockstepv1.ClientFrame) (<-chan *lockstepv1.NodeFram
 	c.last++
 	f := proto.CloneOf(body)
 	f.Id = c.last
-	answer := make(chan *lockstepv1.NodeFrame, 1)
-	c.open[f.Id] = answer
+	response := make(chan *lockstepv1.NodeFrame, 1)
+	c.open[f.Id] = response
 	frame, err := transport.AppendMessage(nil, f)
 	if err != nil {
 		return nil, err
@@ -136,17 +136,17 @@ func (c *Caller) Send(body *lockstepv1.ClientFrame) (<-chan *lockstepv1.NodeFram
 		delete(c.open, f.Id)
 		return nil, fmt.Errorf("%w: %w", ErrStreamEnded, err)
 	}
-	return answer, nil
+	return response, nil
 }
 
 // Call sends a request and waits for the response. It returns ErrStreamEnded if the stream ends
 // first.
 func (c *Caller) Call(body *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
-	answer, err := c.Send(body)
+	response, err := c.Send(body)
 	if err != nil {
 		return nil, err
 	}
-	f, ok := <-answer
+	f, ok := <-response
 	if !ok {
 		return nil, ErrStreamEnded
 	}

@@ -53,8 +53,8 @@ func (m *Meter) LoginFailed(protocol serve.Protocol) { m.count(protocol.String()
 // RedisError implements serve.Meter.
 func (m *Meter) RedisError(reason string) { m.count("error " + reason) }
 
-// AttemptRefused implements serve.Meter.
-func (*Meter) AttemptRefused(string) {}
+// AttemptRejected implements serve.Meter.
+func (*Meter) AttemptRejected(string) {}
 
 // Led does nothing.
 func (*Meter) Led(*engine.Engine, *replica.Applied, engine.LogTime) {}

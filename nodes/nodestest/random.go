@@ -14,10 +14,10 @@ import (
 	"lockstep/engine/authz"
 )
 
-// Cast returns rules that give principals all sorts of rights at the paths that Random draws. "safe" has a path of its own.
+// Cast returns rules that give principals all sorts of permissions at the paths that Random draws. "safe" has a path of its own.
 func Cast() []*lockstepv1.AccessRule {
-	allow := func(principal, path string, verbs authz.Verbs) *lockstepv1.AccessRule {
-		return &lockstepv1.AccessRule{Principal: principal, Path: path, Rights: uint32(verbs)}
+	allow := func(principal, path string, verbs authz.Permissions) *lockstepv1.AccessRule {
+		return &lockstepv1.AccessRule{Principal: principal, Path: path, Permissions: uint32(verbs)}
 	}
 	return []*lockstepv1.AccessRule{
 		allow("ops", "/", authz.Admin), allow("reader", "/", authz.Read), allow("safe", "/safe", authz.Acquire),
@@ -51,7 +51,7 @@ func (r *Random) Header() *lockstepv1.RequestHeader {
 // Noticed is how many numbers a Random remembers.
 const noticed = 64
 
-// Notice remembers a number from an answer.
+// Notice remembers a number from a response.
 func (r *Random) Notice(n uint64) {
 	r.seen = append(r.seen, n)
 	r.seen = r.seen[max(0, len(r.seen)-noticed):]
@@ -93,7 +93,7 @@ func (r *Random) keyChange() *lockstepv1.KeyChange {
 	return k
 }
 
-// Ended reports whether an answer says that the client needs another session.
+// Ended reports whether a response says that the client needs another session.
 func (r *Random) Ended(reason lockstepv1.Reason) bool {
 	return reason == lockstepv1.Reason_REASON_SESSION_UNKNOWN || reason == lockstepv1.Reason_REASON_SESSION_EXPIRED
 }

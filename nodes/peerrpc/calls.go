@@ -24,8 +24,8 @@ const (
 	openTimeout = time.Second
 )
 
-// ErrNoAnswer means that a node cannot be reached or did not answer.
-var ErrNoAnswer = errors.New("peerrpc: no answer")
+// ErrNoResponse means that a node cannot be reached or did not answer.
+var ErrNoResponse = errors.New("peerrpc: no answer")
 
 // Peers opens and accepts streams between nodes. *peers.Manager implements it.
 type Peers interface {
@@ -35,8 +35,8 @@ type Peers interface {
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
 }
 
-// Answers answers the requests of other nodes.
-type Answers interface {
+// Responder answers the requests of other nodes.
+type Responder interface {
 	// Term returns this node's current, durable term. It returns false if Raft has not loaded its
 	// state yet, or has stopped.
 	Term() (uint64, bool)
@@ -57,10 +57,10 @@ type Answers interface {
 // Caller sends requests to other nodes and answers theirs, over one stream per node. All methods
 // may be called from any goroutine.
 type Caller struct {
-	peers   Peers
-	answers Answers
-	logger  *slog.Logger
-	ctx     context.Context
+	peers     Peers
+	responses Responder
+	logger    *slog.Logger
+	ctx       context.Context
 
 	mu      sync.Mutex
 	streams map[string]*peerStream
@@ -68,8 +68,8 @@ type Caller struct {
 }
 
 // New returns a Caller and registers its handler with p. The end of ctx ends all streams.
-func New(ctx context.Context, p Peers, answers Answers, logger *slog.Logger) *Caller {
-	a := &Caller{peers: p, answers: answers, logger: logger, ctx: ctx, streams: map[string]*peerStream{}}
+func New(ctx context.Context, p Peers, responses Responder, logger *slog.Logger) *Caller {
+	a := &Caller{peers: p, responses: responses, logger: logger, ctx: ctx, streams: map[string]*peerStream{}}
 	p.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, a.serve)
 	return a
 }
@@ -157,7 +157,7 @@ func (l *peerStream) converse() error {
 	}
 	defer out.Stream.Reset()
 	writer := transport.NewFrameWriter(out.Stream, queueBytes)
-	defer writer.Fail(ErrNoAnswer)
+	defer writer.Fail(ErrNoResponse)
 	l.mu.Lock()
 	l.writer = writer
 	for _, q := range l.early {
@@ -194,13 +194,13 @@ func (l *peerStream) converse() error {
 func (a *Caller) serve(ctx context.Context, in *peers.Inbound) {
 	defer in.Stream.Reset()
 	writer := transport.NewFrameWriter(in.Stream, queueBytes)
-	defer writer.Fail(ErrNoAnswer)
+	defer writer.Fail(ErrNoResponse)
 	for {
 		q := &lockstepv1.PeerRequest{}
 		if err := transport.ReadMessage(in.Frames, q); err != nil {
 			return
 		}
-		a.answer(ctx, responder{in.Stream, writer, q.GetId()}, q)
+		a.respond(ctx, responder{in.Stream, writer, q.GetId()}, q)
 	}
 }
 
@@ -219,18 +219,18 @@ func (r responder) send(reply *lockstepv1.PeerReply) {
 	}
 }
 
-// answer sends one reply to a request, now or later. The reply has no body if Raft has not loaded its state yet.
-func (a *Caller) answer(ctx context.Context, r responder, q *lockstepv1.PeerRequest) {
+// respond sends one reply to a request, now or later. The reply has no body if Raft has not loaded its state yet.
+func (a *Caller) respond(ctx context.Context, r responder, q *lockstepv1.PeerRequest) {
 	reply := &lockstepv1.PeerReply{}
 	switch body := q.GetBody().(type) {
 	case *lockstepv1.PeerRequest_Confirm:
-		term, ready := a.answers.Term()
+		term, ready := a.responses.Term()
 		if ready {
 			reply.Body = &lockstepv1.PeerReply_Confirm{Confirm: &lockstepv1.ConfirmReply{Term: term, Nonce: body.Confirm.GetNonce()}}
 		}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_ReadIndex:
-		a.answers.ReadIndex(func(index uint64, problem *lockstepv1.Problem) {
+		a.responses.ReadIndex(func(index uint64, problem *lockstepv1.Problem) {
 			if problem != nil {
 				reply.Body = &lockstepv1.PeerReply_Problem{Problem: problem}
 			} else {
@@ -239,22 +239,22 @@ func (a *Caller) answer(ctx context.Context, r responder, q *lockstepv1.PeerRequ
 			r.send(reply)
 		})
 	case *lockstepv1.PeerRequest_Abilities:
-		reply.Body = &lockstepv1.PeerReply_Abilities{Abilities: a.answers.Abilities()}
+		reply.Body = &lockstepv1.PeerReply_Abilities{Abilities: a.responses.Abilities()}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_View:
-		if view := a.answers.View(); view != nil {
+		if view := a.responses.View(); view != nil {
 			reply.Body = &lockstepv1.PeerReply_View{View: view}
 		}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_Status:
 		go func() { // the stream carries urgent requests, too
-			if status := a.answers.ProbedStatus(); status != nil {
+			if status := a.responses.ProbedStatus(); status != nil {
 				reply.Body = &lockstepv1.PeerReply_Status{Status: status}
 			}
 			r.send(reply)
 		}()
 	case *lockstepv1.PeerRequest_History:
-		a.answers.History(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
+		a.responses.History(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
 			reply.Body = &lockstepv1.PeerReply_History{History: found}
 			if problem == nil && r.writer.Pending() > historyBytes {
 				problem = &lockstepv1.Problem{

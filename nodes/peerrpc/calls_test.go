@@ -122,9 +122,9 @@ func TestEachCallGetsItsOwnAnswer(t *testing.T) {
 			open = append(open, ask(a, "b", confirmation(nonce)))
 		}
 		for nonce, replies := range open {
-			answer := (<-replies).GetConfirm()
-			assert.EqualValues(t, nonce, answer.GetNonce())
-			assert.EqualValues(t, 9, answer.GetTerm(), "the answering node's own")
+			response := (<-replies).GetConfirm()
+			assert.EqualValues(t, nonce, response.GetNonce())
+			assert.EqualValues(t, 9, response.GetTerm(), "the answering node's own")
 		}
 		index := ask(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})
 		assert.EqualValues(t, 42, (<-index).GetReadIndex().GetIndex())

@@ -10,17 +10,17 @@ import (
 	"lockstep/transport"
 )
 
-// refuseFull refuses a stream of a client that has too many.
-func (m *Manager) refuseFull(in *Inbound, why error) {
-	refused := problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", why)
-	refused.RetryAfterNs = int64(time.Second)
-	m.refusals.note(in.Peer, nil, refused)
+// rejectFull rejects a stream of a client that has too many.
+func (m *Manager) rejectFull(in *Inbound, why error) {
+	rejected := problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", why)
+	rejected.RetryAfterNs = int64(time.Second)
+	m.rejections.note(in.Peer, nil, rejected)
 	if m.setDeadlines(in.Stream, m.deps.Clocks.Mono.Now().Add(helloTimeout)) != nil {
 		in.Stream.Reset()
 		return
 	}
-	m.answerAndClose(in, refused, nil /* introduction */)
-	m.pause(in.Conn.Context(), refusalPause) // a client that ignores the refusal must not keep the node busy
+	m.respondAndClose(in, rejected, nil /* introduction */)
+	m.pause(in.Conn.Context(), rejectionPause) // a client that ignores the rejection must not keep the node busy
 }
 
 func (m *Manager) pause(ctx context.Context, d time.Duration) {
@@ -37,25 +37,25 @@ func (m *Manager) pause(ctx context.Context, d time.Duration) {
 
 func (m *Manager) serveStream(ctx context.Context, in *Inbound) {
 	conn, stream := in.Conn, in.Stream
-	h, refused, err := m.handshake(in)
+	h, rejected, err := m.handshake(in)
 	switch {
 	case err != nil:
 		stream.Reset()
-	case refused != nil:
-		m.refusals.note(in.Peer, in.Hello, refused)
+	case rejected != nil:
+		m.rejections.note(in.Peer, in.Hello, rejected)
 		if intro := in.Hello.GetIntroduction(); intro != nil && in.Hello.GetCluster() == m.cfg.Cluster && in.Peer.Node != "" {
 			m.identity.Overhear(in.Peer.Node, intro)
 		}
 		why := m.revoked(in.Peer)
 		if in.Peer.Node != "" && (why != "" || m.identity.NonMember(in.Peer.Node)) {
-			m.outsider(in.Peer, refused)
+			m.outsider(in.Peer, rejected)
 		}
-		m.answerAndClose(in, refused, nil /* introduction */)
+		m.respondAndClose(in, rejected, nil /* introduction */)
 		if why != "" {
 			conn.Close(why) // the client has read the reason
 		}
 		if in.Peer.Node != "" && !m.introduced(conn) {
-			conn.Close(refused.GetDetail())
+			conn.Close(rejected.GetDetail())
 		}
 	case in.Hello.GetIntroduction() != nil:
 		m.serveIntroduction(ctx, in)
@@ -126,7 +126,7 @@ func (f *frameMeter) Await(rest bool) {
 // handshake reads the Hello and sends the Welcome. If it returns an error, the handler and the
 // problem are nil.
 func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
-	// The deadline also applies while the other side reads a refusal.
+	// The deadline also applies while the other side reads a rejection.
 	if err := m.setDeadlines(in.Stream, m.deps.Clocks.Mono.Now().Add(helloTimeout)); err != nil {
 		return nil, nil, err
 	}
@@ -140,8 +140,8 @@ func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
 	case err != nil:
 		return nil, nil, err
 	}
-	if refused := m.check(in.Peer, in.Hello, in.Stream.Purpose()); refused != nil {
-		return nil, refused, nil
+	if rejected := m.check(in.Peer, in.Hello, in.Stream.Purpose()); rejected != nil {
+		return nil, rejected, nil
 	}
 	if in.Hello.GetIntroduction() != nil {
 		return nil, nil, nil // serveIntroduction sends the Welcome
@@ -153,7 +153,7 @@ func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
 	case kind == lockstepv1.Hello_KIND_RELAY && !m.identity.Relays(in.Peer.Node):
 		return nil, problem(lockstepv1.Code_CODE_NO_LEADER, "%s does not know yet whether %s has become a member", m.cfg.Node, in.Peer.Node), nil
 	}
-	if err := m.answer(in, nil /* refused */, nil /* introduction */); err != nil {
+	if err := m.respond(in, nil /* rejected */, nil /* introduction */); err != nil {
 		return nil, nil, err
 	}
 	if err := m.setDeadlines(in.Stream, time.Time{}); err != nil {

@@ -65,7 +65,7 @@ func (a *acceptor) next() bool {
 	if a.account != nil {
 		a.pause(ctx, a.shortStreams.Take(shortStreamLimit, 0, clock.Now()))
 		if err := a.account.Take(fairshare.Streams, 1); err != nil {
-			a.refuseFull(in, err) // before the next one, so that refusals do not pile up
+			a.rejectFull(in, err) // before the next one, so that rejections do not pile up
 			<-a.slots
 			return true
 		}
@@ -100,10 +100,10 @@ func (a *acceptor) release(in *Inbound, began time.Time) {
 }
 
 // finish returns when the transport has forgotten a client's stream, whatever its handler has done. A stream that counted no longer
-// could still be filled with data. A reset would overtake the last answer, which the client may take long to read.
+// could still be filled with data. A reset would overtake the last response, which the client may take long to read.
 func (a *acceptor) finish(stream transport.Stream) {
 	_ = stream.SetReadDeadline(time.Time{}) // it fails only if the stream is over
-	switch _, err := io.CopyN(io.Discard, stream, refusedDrain); {
+	switch _, err := io.CopyN(io.Discard, stream, rejectedDrain); {
 	case errors.Is(err, io.EOF) && stream.CloseWrite() == nil:
 		return
 	case err == nil:
@@ -113,7 +113,7 @@ func (a *acceptor) finish(stream transport.Stream) {
 }
 
 // dropOutsider closes a connection with the key of a node that is revoked or not a member. Transports trust the keys of nodes, and give
-// them much memory. So such a connection gets just enough streams and time to learn why it is refused.
+// them much memory. So such a connection gets just enough streams and time to learn why it is rejected.
 func (m *Manager) dropOutsider(conn transport.Conn) {
 	if peer := conn.Peer(); peer.Node != "" && !m.introduced(conn) && (m.revoked(peer) != "" || m.identity.NonMember(peer.Node)) {
 		conn.Close("node " + peer.Node + " is not a member")

@@ -12,7 +12,7 @@ import (
 )
 
 func TestStreamCountsUntilTheTransportHasForgottenIt(t *testing.T) {
-	for _, more := range []int{0, refusedDrain + 1024} {
+	for _, more := range []int{0, rejectedDrain + 1024} {
 		inWorld(t, func(t *testing.T, w *world) {
 			a := w.node("a")
 			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version})

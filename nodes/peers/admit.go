@@ -15,9 +15,9 @@ type Client interface {
 	Close(why string) error
 }
 
-// Admit counts a client of another protocol as a connection, or returns why it is refused. The Manager closes the client when
+// Admit counts a client of another protocol as a connection, or returns why it is rejected. The Manager closes the client when
 // it closes the connections of clients: in DropRevoked, DropClients and Close. leave must be called once, after the client has ended.
-func (m *Manager) Admit(c Client) (account *fairshare.Account, leave func(), refused *lockstepv1.Problem) {
+func (m *Manager) Admit(c Client) (account *fairshare.Account, leave func(), rejected *lockstepv1.Problem) {
 	peer := c.Peer()
 	if peer.Principal == "" || peer.Node != "" {
 		return nil, nil, problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%q is not the principal of a client", peer.Principal)
@@ -25,9 +25,9 @@ func (m *Manager) Admit(c Client) (account *fairshare.Account, leave func(), ref
 	account = m.shares.Enter(peer.Principal)
 	if err := account.Take(fairshare.Connections, 1); err != nil {
 		account.Leave()
-		refused = problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", err)
-		refused.RetryAfterNs = int64(time.Second)
-		return nil, nil, refused
+		rejected = problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", err)
+		rejected.RetryAfterNs = int64(time.Second)
+		return nil, nil, rejected
 	}
 	leave = func() {
 		m.mu.Lock()
@@ -41,13 +41,13 @@ func (m *Manager) Admit(c Client) (account *fairshare.Account, leave func(), ref
 	closed := m.closed
 	m.mu.Unlock()
 	if why := m.revoked(peer); why != "" { // only now: DropRevoked may have run just before
-		refused = problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)
+		rejected = problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)
 	} else if closed {
-		refused = problem(lockstepv1.Code_CODE_STOPPING, "%s is stopping: use another node", m.cfg.Node)
+		rejected = problem(lockstepv1.Code_CODE_STOPPING, "%s is stopping: use another node", m.cfg.Node)
 	}
-	if refused != nil {
+	if rejected != nil {
 		leave()
-		return nil, nil, refused
+		return nil, nil, rejected
 	}
 	return account, leave, nil
 }

@@ -40,18 +40,18 @@ func DefaultConfig() Config {
 // Validate returns an error that names an invalid field and the reason.
 func (c Config) Validate() error {
 	var problems []error
-	refuse := func(bad bool, format string, args ...any) {
+	reject := func(bad bool, format string, args ...any) {
 		if bad {
 			problems = append(problems, fmt.Errorf("peers: "+format, args...))
 		}
 	}
-	refuse(c.Node == "", "Node is empty")
-	refuse(c.Cluster == "", "Cluster is empty")
-	refuse(c.Epoch == 0, "Epoch is 0")
-	refuse(c.DialGrace < 0, "DialGrace %v is negative", c.DialGrace)
-	refuse(c.MaxStreams < 1, "MaxStreams %d is below 1", c.MaxStreams)
+	reject(c.Node == "", "Node is empty")
+	reject(c.Cluster == "", "Cluster is empty")
+	reject(c.Epoch == 0, "Epoch is 0")
+	reject(c.DialGrace < 0, "DialGrace %v is negative", c.DialGrace)
+	reject(c.MaxStreams < 1, "MaxStreams %d is below 1", c.MaxStreams)
 	for _, k := range fairshare.Kinds() {
-		refuse(c.Shares[k] < 1, "Shares has %d %s, less than 1", c.Shares[k], k)
+		reject(c.Shares[k] < 1, "Shares has %d %s, less than 1", c.Shares[k], k)
 	}
 	return errors.Join(problems...)
 }
@@ -74,10 +74,10 @@ type Deps struct {
 	// Revoked returns why the certificate of a client or a node is not accepted any more, or "". It may be called
 	// from any goroutine. If nil, all certificates are accepted until they expire.
 	Revoked func(peer transport.Peer) string
-	// Outsider is called when a certificate of a node is refused because the node is not a member, or because the
+	// Outsider is called when a certificate of a node is rejected because the node is not a member, or because the
 	// certificate is revoked. It is called once an hour for each such node and machine, and must not block.
 	Outsider func(peer transport.Peer, why string)
-	// SecondProcess is called whenever a process on a host is refused because another one answers with the same disk. It must
+	// SecondProcess is called whenever a process on a host is rejected because another one answers with the same disk. It must
 	// not block.
 	SecondProcess func(node string, process uint64, host string)
 }
@@ -102,7 +102,7 @@ type Identity interface {
 	// Overhear is called with the introduction of a node that looked for another node and reached
 	// this one.
 	Overhear(node string, intro *lockstepv1.Introduction)
-	// Refused is called with the reason when another node refused this one without introducing
+	// Rejected is called with the reason when another node rejected this one without introducing
 	// itself.
-	Refused(why *lockstepv1.Problem)
+	Rejected(why *lockstepv1.Problem)
 }

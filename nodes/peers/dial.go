@@ -89,7 +89,7 @@ func (l *link) dial(ctx context.Context) error {
 		return err
 	}
 	if err := l.introduce(ctx, conn); err != nil {
-		conn.Close("refused")
+		conn.Close("rejected")
 		l.m.counts.dialFailures.Add(1)
 		return err
 	}
@@ -128,22 +128,22 @@ func (l *link) connect(ctx context.Context, address string) (transport.Conn, err
 func (l *link) fail(err error, pause time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// An unreachable node gets one log line, not one per attempt. The identity logs refusals.
-	var refused *RefusedError
-	if err != nil && pause == minBackoff && !errors.As(err, &refused) {
+	// An unreachable node gets one log line, not one per attempt. The identity logs rejections.
+	var rejected *RejectedError
+	if err != nil && pause == minBackoff && !errors.As(err, &rejected) {
 		l.m.deps.Logger.Warn("cannot connect to a node; retrying", "peer", l.node, "address", l.address, "error", err)
 	}
-	if errors.As(err, &refused) {
-		l.refusal = refused.Problem.GetDetail()
+	if errors.As(err, &rejected) {
+		l.rejection = rejected.Problem.GetDetail()
 	} else if err != nil {
-		l.refusal = ""
+		l.rejection = ""
 	}
 	l.failure = err
 	l.signal()
 }
 
-// Refusal returns why a node that is running has no connection to this one. It returns "" if the node is connected or silent.
-func (m *Manager) Refusal(node string) string {
+// Rejection returns why a node that is running has no connection to this one. It returns "" if the node is connected or silent.
+func (m *Manager) Rejection(node string) string {
 	m.mu.Lock()
 	l := m.links[node]
 	m.mu.Unlock()
@@ -152,5 +152,5 @@ func (m *Manager) Refusal(node string) string {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.refusal
+	return l.rejection
 }

@@ -19,13 +19,13 @@ var (
 	ErrWrongNode = errors.New("peers: another node answers at this address")
 )
 
-// RefusedError reports that the other node refused a stream.
-type RefusedError struct {
+// RejectedError reports that the other node rejected a stream.
+type RejectedError struct {
 	Node    string
 	Problem *lockstepv1.Problem
 }
 
 // Error returns the node, the code and what to do.
-func (e *RefusedError) Error() string {
-	return fmt.Sprintf("peers: node %s refused the stream: %s: %s", e.Node, e.Problem.GetCode(), e.Problem.GetDetail())
+func (e *RejectedError) Error() string {
+	return fmt.Sprintf("peers: node %s rejected the stream: %s: %s", e.Node, e.Problem.GetCode(), e.Problem.GetDetail())
 }

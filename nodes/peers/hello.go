@@ -11,7 +11,7 @@ import (
 	"lockstep/transport"
 )
 
-// SayHello opens a stream that only carries a Hello, and returns the answer. That may be a refusal.
+// SayHello opens a stream that only carries a Hello, and returns the response. That may be a rejection.
 func SayHello(ctx context.Context, conn transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
 	stream, err := conn.OpenStream(ctx, purpose)
 	if err != nil {
@@ -69,28 +69,28 @@ func (m *Manager) check(peer transport.Peer, hello *lockstepv1.Hello, purpose tr
 		return problem(lockstepv1.Code_CODE_VERSION,
 			"this node speaks version %d of the protocol, not %d: %s", Version, hello.GetVersion(), versionAdvice(hello))
 	}
-	var refused *lockstepv1.Problem
+	var rejected *lockstepv1.Problem
 	switch kind := hello.GetKind(); kind {
 	case lockstepv1.Hello_KIND_CLIENT:
 		if peer.Node != "" {
 			return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "this is the certificate of node %s: use a client certificate", peer.Node)
 		}
-		if hello.GetIntroduction() != nil { // the answer names the disks of all members
+		if hello.GetIntroduction() != nil { // the response names the disks of all members
 			return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "only nodes introduce themselves")
 		}
-		refused = m.checkClient(hello)
+		rejected = m.checkClient(hello)
 	case lockstepv1.Hello_KIND_RELAY, lockstepv1.Hello_KIND_PEER:
-		refused = m.checkNode(peer, hello)
+		rejected = m.checkNode(peer, hello)
 	case lockstepv1.Hello_KIND_UNSPECIFIED:
-		refused = problem(lockstepv1.Code_CODE_INVALID, "the Hello has no kind")
+		rejected = problem(lockstepv1.Code_CODE_INVALID, "the Hello has no kind")
 	default:
-		refused = problem(lockstepv1.Code_CODE_INVALID, "the Hello's kind %d is unknown", kind)
+		rejected = problem(lockstepv1.Code_CODE_INVALID, "the Hello's kind %d is unknown", kind)
 	}
-	if why := m.revoked(peer); refused == nil && why != "" {
+	if why := m.revoked(peer); rejected == nil && why != "" {
 		return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)
 	}
-	if refused != nil || hello.GetIntroduction() != nil {
-		return refused
+	if rejected != nil || hello.GetIntroduction() != nil {
+		return rejected
 	}
 	if m.handler(hello.GetKind(), purpose) == nil {
 		return problem(lockstepv1.Code_CODE_INVALID, "streams of purpose %d are not served for %s", purpose, hello.GetKind())
@@ -183,32 +183,32 @@ func (m *Manager) wrongCluster(theirs, suspect string) *lockstepv1.Problem {
 	return problem(lockstepv1.Code_CODE_WRONG_CLUSTER, "this is cluster %q, not %q: check %s", m.cfg.Cluster, theirs, suspect)
 }
 
-// answer answers a Hello. refused is the reason for not serving the stream, or nil.
-func (m *Manager) answer(in *Inbound, refused *lockstepv1.Problem, introduction *lockstepv1.Introduction) error {
-	answer := m.deps.Welcome()
-	if answer == nil || refused.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED { // whoever has a stolen key needs no addresses
-		answer = new(lockstepv1.Welcome)
+// respond answers a Hello. rejected is the reason for not serving the stream, or nil.
+func (m *Manager) respond(in *Inbound, rejected *lockstepv1.Problem, introduction *lockstepv1.Introduction) error {
+	response := m.deps.Welcome()
+	if response == nil || rejected.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED { // whoever has a stolen key needs no addresses
+		response = new(lockstepv1.Welcome)
 	}
-	answer.ClusterId = m.identity.ClusterID()
-	answer.Introduction = introduction
-	answer.Version = Version
-	answer.Cluster = m.cfg.Cluster
-	answer.Epoch = m.epoch(in.Hello)
-	answer.Node = m.cfg.Node
-	answer.Problem = refused
-	return send(in.Stream, answer)
+	response.ClusterId = m.identity.ClusterID()
+	response.Introduction = introduction
+	response.Version = Version
+	response.Cluster = m.cfg.Cluster
+	response.Epoch = m.epoch(in.Hello)
+	response.Node = m.cfg.Node
+	response.Problem = rejected
+	return send(in.Stream, response)
 }
 
-// answerAndClose answers a Hello, waits until the opener has read the answer, and ends the stream. why is the reason why the stream is
-// refused, or nil.
-func (m *Manager) answerAndClose(in *Inbound, why *lockstepv1.Problem, introduction *lockstepv1.Introduction) {
+// respondAndClose answers a Hello, waits until the opener has read the response, and ends the stream. why is the reason why the stream is
+// rejected, or nil.
+func (m *Manager) respondAndClose(in *Inbound, why *lockstepv1.Problem, introduction *lockstepv1.Introduction) {
 	defer in.Stream.Reset()
-	if m.answer(in, why, introduction) != nil || in.Stream.CloseWrite() != nil {
+	if m.respond(in, why, introduction) != nil || in.Stream.CloseWrite() != nil {
 		return
 	}
 	// A reset now would overtake the response. The opener closes the stream after it has read the
 	// response.
-	io.Copy(io.Discard, io.LimitReader(in.Stream, refusedDrain))
+	io.Copy(io.Discard, io.LimitReader(in.Stream, rejectedDrain))
 }
 
 func problem(code lockstepv1.Code, format string, args ...any) *lockstepv1.Problem {

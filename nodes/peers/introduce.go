@@ -24,24 +24,24 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 	if err != nil {
 		return err
 	}
-	intro, refused := welcome.GetIntroduction(), welcome.GetProblem()
+	intro, rejected := welcome.GetIntroduction(), welcome.GetProblem()
 	if intro == nil {
-		if refused.GetCode() == lockstepv1.Code_CODE_VERSION { // "this node" in its words would seem to be the one that logs them
-			refused = problem(refused.GetCode(), "%s does not speak version %d of the protocol: %s", l.node, Version, versionAdvice(nil))
+		if rejected.GetCode() == lockstepv1.Code_CODE_VERSION { // "this node" in its words would seem to be the one that logs them
+			rejected = problem(rejected.GetCode(), "%s does not speak version %d of the protocol: %s", l.node, Version, versionAdvice(nil))
 		}
-		l.m.identity.Refused(refused)
-		return &RefusedError{Node: l.node, Problem: refused}
+		l.m.identity.Rejected(rejected)
+		return &RejectedError{Node: l.node, Problem: rejected}
 	}
 	l.m.consult(ctx, l.node, intro)
 	own := l.m.identity.Admit(l.node, intro)
 	if own == nil {
 		l.m.hear(welcome.GetClusterId(), welcome.GetEpoch())
 	}
-	if refused == nil {
-		refused = own
+	if rejected == nil {
+		rejected = own
 	}
-	if refused != nil {
-		return &RefusedError{Node: l.node, Problem: refused}
+	if rejected != nil {
+		return &RejectedError{Node: l.node, Problem: rejected}
 	}
 	l.admitted(intro)
 	return nil
@@ -69,17 +69,17 @@ func (m *Manager) exchange(
 func (m *Manager) serveIntroduction(ctx context.Context, in *Inbound) {
 	node, intro := in.Peer.Node, in.Hello.GetIntroduction()
 	if intro.GetDisk() == "" {
-		m.answerAndClose(in, nil, m.identity.Introduce(node))
+		m.respondAndClose(in, nil, m.identity.Introduce(node))
 		return
 	}
 	m.consult(ctx, node, intro)
-	refused, own := m.receive(ctx, in, intro)
-	m.answerAndClose(in, refused, own)
-	if refused != nil {
+	rejected, own := m.receive(ctx, in, intro)
+	m.respondAndClose(in, rejected, own)
+	if rejected != nil {
 		if m.identity.NonMember(node) {
-			m.outsider(in.Peer, refused)
+			m.outsider(in.Peer, rejected)
 		}
-		in.Conn.Close(refused.GetDetail()) // the other node has read the reason
+		in.Conn.Close(rejected.GetDetail()) // the other node has read the reason
 	}
 }
 
@@ -87,7 +87,7 @@ func (m *Manager) serveIntroduction(ctx context.Context, in *Inbound) {
 // itself.
 func (m *Manager) receive(
 	ctx context.Context, in *Inbound, intro *lockstepv1.Introduction,
-) (refused *lockstepv1.Problem, own *lockstepv1.Introduction) {
+) (rejected *lockstepv1.Problem, own *lockstepv1.Introduction) {
 	node := in.Peer.Node
 	if m.identity.NonMember(node) {
 		return m.identity.Admit(node, intro), m.identity.Introduce(node)
@@ -99,15 +99,15 @@ func (m *Manager) receive(
 	if other := l.checkDuplicate(ctx, in.Peer, intro); other != nil {
 		return other, nil
 	}
-	refused = m.identity.Admit(node, intro)
-	if refused == nil {
+	rejected = m.identity.Admit(node, intro)
+	if rejected == nil {
 		l.admitted(intro)
 		m.hear(intro.GetClusterId(), in.Hello.GetEpoch())
 		if !l.adopt(in.Conn, node < m.cfg.Node /* dialedByLower */) {
-			refused = problem(lockstepv1.Code_CODE_NO_MEMBER, "%s and %s are already connected", node, m.cfg.Node)
+			rejected = problem(lockstepv1.Code_CODE_NO_MEMBER, "%s and %s are already connected", node, m.cfg.Node)
 		}
 	}
-	return refused, m.identity.Introduce(node)
+	return rejected, m.identity.Introduce(node)
 }
 
 // consult asks other nodes, if this one needs their word to judge an introduction. Each node can make it ask one
@@ -163,7 +163,7 @@ func (l *link) checkDuplicate(ctx context.Context, from transport.Peer, intro *l
 	}
 	asking, cancel := l.m.within(ctx, dialTimeout/2)
 	defer cancel()
-	found := l.whoAnswers(asking, address)
+	found := l.whoResponds(asking, address)
 	connected := l.current() != nil
 	if found.GetDisk() != intro.GetDisk() && intro.GetClusterId() != "" && (!connected || found.GetProcess() != known) {
 		found = nil // the original may be about to return, for example when its disk is mounted
@@ -202,8 +202,8 @@ func (l *link) alone(process uint64) bool {
 	return now.Sub(l.asked) >= 2*dialTimeout
 }
 
-// whoAnswers returns the introduction of the node at an address, or nil if none answers.
-func (l *link) whoAnswers(ctx context.Context, address string) *lockstepv1.Introduction {
+// whoResponds returns the introduction of the node at an address, or nil if none answers.
+func (l *link) whoResponds(ctx context.Context, address string) *lockstepv1.Introduction {
 	conn, err := l.m.deps.Network.Dial(ctx, address)
 	if err != nil {
 		return nil
@@ -238,7 +238,7 @@ func (m *Manager) RunsAt(ctx context.Context, node, address string) bool {
 	}
 	ctx, cancel := m.within(ctx, dialTimeout/2)
 	defer cancel()
-	found := l.whoAnswers(ctx, address).GetProcess()
+	found := l.whoResponds(ctx, address).GetProcess()
 	return known != 0 && found != 0 && found != known
 }
 
@@ -246,21 +246,21 @@ func (m *Manager) RunsAt(ctx context.Context, node, address string) bool {
 func (m *Manager) IntroductionsAt(ctx context.Context, addresses map[string]string) map[string]*lockstepv1.Introduction {
 	ctx, cancel := m.within(ctx, dialTimeout/2)
 	defer cancel()
-	type answer struct {
+	type response struct {
 		node  string
 		intro *lockstepv1.Introduction
 	}
-	found := make(chan answer, len(addresses))
+	found := make(chan response, len(addresses))
 	for _, node := range slices.Sorted(maps.Keys(addresses)) {
-		go func() { found <- answer{node, newLink(m, node).whoAnswers(ctx, addresses[node])} }()
+		go func() { found <- response{node, newLink(m, node).whoResponds(ctx, addresses[node])} }()
 	}
-	answers := make(map[string]*lockstepv1.Introduction)
+	responses := make(map[string]*lockstepv1.Introduction)
 	for range addresses {
 		if a := <-found; a.intro != nil {
-			answers[a.node] = a.intro
+			responses[a.node] = a.intro
 		}
 	}
-	return answers
+	return responses
 }
 
 // within returns a context that ends after d on the node's clock.

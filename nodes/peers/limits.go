@@ -19,9 +19,9 @@ const (
 	// nodeStreams is the lowest limit for streams on a connection with another node. It suffices for the
 	// relays of all clients and for the nodes' own traffic.
 	nodeStreams = 16 << 10
-	// refusedDrain is how many bytes of a refused stream are read and discarded, so that its opener
+	// rejectedDrain is how many bytes of a rejected stream are read and discarded, so that its opener
 	// can read the reason.
-	refusedDrain = 64 << 10
+	rejectedDrain = 64 << 10
 	// helloTimeout is how long the opener of a stream may take to send its Hello.
 	helloTimeout = 5 * time.Second
 	// outsiderStreams and outsiderTime bound a connection with the key of a node that is revoked or not a member.
@@ -33,10 +33,10 @@ const (
 	minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
 	// frameTimeout is how long a client may take to send the rest of a large frame.
 	frameTimeout = 30 * time.Second
-	// refusalPause is how long a connection gets no further streams after its client had too many.
-	refusalPause = 100 * time.Millisecond
-	// refusalLogPause is the minimum interval between two log lines about refusals.
-	refusalLogPause = time.Second
+	// rejectionPause is how long a connection gets no further streams after its client had too many.
+	rejectionPause = 100 * time.Millisecond
+	// rejectionLogPause is the minimum interval between two log lines about rejections.
+	rejectionLogPause = time.Second
 )
 
 // maxFrame returns the maximum size of a frame that the opener of such a stream may send.

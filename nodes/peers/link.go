@@ -29,8 +29,8 @@ type link struct {
 	since   time.Time
 	// failure is the error of the last dial. It is nil during a dial and before the first one.
 	failure error
-	// refusal is why either node refused the last dial, or "". Unlike failure, it stays during the next dial.
-	refusal string
+	// rejection is why either node rejected the last dial, or "". Unlike failure, it stays during the next dial.
+	rejection string
 	// changed is closed when conn, failure or gone changes.
 	changed chan struct{}
 	// gone is set when the link was closed. stop ends its goroutine.
@@ -90,7 +90,7 @@ func (l *link) replace(conn transport.Conn, dialedByLower bool, now time.Time) (
 	l.conn = conn
 	l.byLower = dialedByLower
 	l.since = now
-	l.failure, l.refusal = nil, ""
+	l.failure, l.rejection = nil, ""
 	l.signal()
 	return old, true
 }

@@ -19,17 +19,17 @@ import (
 // Manager accepts connections and streams, and keeps one connection to each
 // other node. All methods may be called from any goroutine.
 type Manager struct {
-	cfg      Config
-	deps     Deps
-	identity Identity
-	refusals refusals
-	counts   counters
-	shares   *fairshare.Table
+	cfg        Config
+	deps       Deps
+	identity   Identity
+	rejections rejections
+	counts     counters
+	shares     *fairshare.Table
 	// lifetime is canceled by Close.
 	lifetime context.Context
 	end      context.CancelFunc
 	running  sync.WaitGroup
-	// readers accepts and serves streams, and writers is for their answers.
+	// readers accepts and serves streams, and writers is for their responses.
 	readers, writers transport.WorkerPool
 
 	mu sync.Mutex
@@ -75,7 +75,7 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 		conns:      make(map[Client]struct{}),
 		rand:       deps.Rand,
 		writers:    transport.WorkerPool{Yields: true},
-		refusals: refusals{
+		rejections: rejections{
 			clock: deps.Clocks.Mono, logger: deps.Logger, counts: make(map[lockstepv1.Code]uint64),
 		},
 	}
@@ -245,8 +245,8 @@ func (m *Manager) Retry() {
 
 // Open opens a stream to another node. It fills in version, cluster, epoch, kind, agent, from_node
 // and to_node of hello, which may be nil. If a dial is running, Open waits for it until ctx ends.
-// After a failed dial, it immediately returns ErrNotConnected. If the other node refuses the
-// stream, the first Read returns the refusal.
+// After a failed dial, it immediately returns ErrNotConnected. If the other node rejects the
+// stream, the first Read returns the rejection.
 func (m *Manager) Open(
 	ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
 ) (*Outbound, error) {

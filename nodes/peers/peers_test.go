@@ -233,7 +233,7 @@ func TestNodeWithoutDataTellsTheEpochOfTheOthers(t *testing.T) {
 }
 
 // The disk of a node that missed a restore still belongs to the old cluster. A client that heard of the new epoch with
-// the ID of the old cluster would refuse the new one forever.
+// the ID of the old cluster would reject the new one forever.
 func TestNodeThatMissedARestoreTellsNoLaterEpoch(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		old := w.node("a")
@@ -243,9 +243,9 @@ func TestNodeThatMissedARestoreTellsNoLaterEpoch(t *testing.T) {
 		w.acquaint()
 		w.settle(5 * time.Second)
 		for name, c := range map[string]struct {
-			epoch  uint64
-			id     string
-			answer uint64
+			epoch    uint64
+			id       string
+			response uint64
 		}{
 			"new client":                        {0, "", 1},
 			"client of the new epoch":           {9, "", 1},
@@ -257,8 +257,8 @@ func TestNodeThatMissedARestoreTellsNoLaterEpoch(t *testing.T) {
 			require.NoError(t, err)
 			welcome, _, err := greetRaw(t, w.dialRaw(name, simnet.AsClient("ci"), "a"), transport.PurposeOps, hello)
 			require.NoError(t, err)
-			assert.Equal(t, c.answer, welcome.GetEpoch(), name)
-			assert.Equal(t, c.answer != max(c.epoch, 1), welcome.GetProblem() != nil, name)
+			assert.Equal(t, c.response, welcome.GetEpoch(), name)
+			assert.Equal(t, c.response != max(c.epoch, 1), welcome.GetProblem() != nil, name)
 		}
 	})
 }

@@ -13,8 +13,8 @@ type Stats struct {
 	// Connections and Streams count what is being served now, no matter which side
 	// opened them.
 	Connections, Streams int64
-	// Refused counts refused streams by the code of the problem.
-	Refused map[lockstepv1.Code]uint64
+	// Rejected counts rejected streams by the code of the problem.
+	Rejected map[lockstepv1.Code]uint64
 	// Dials counts attempts to connect to nodes, DialFailures the failed ones, and Opened the
 	// streams opened to nodes.
 	Dials, DialFailures, Opened uint64
@@ -49,6 +49,6 @@ func (m *Manager) Stats() Stats {
 	for node, l := range links {
 		stats.Connected[node] = l.current() != nil
 	}
-	stats.Refused = m.refusals.snapshot()
+	stats.Rejected = m.rejections.snapshot()
 	return stats
 }

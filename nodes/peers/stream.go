@@ -60,7 +60,7 @@ type Outbound struct {
 	frames   *transport.FrameReader
 	welcomed sync.Once
 	welcome  *lockstepv1.Welcome
-	refused  error
+	rejected error
 }
 
 // Alive reports whether the stream's connection is still open.
@@ -70,10 +70,10 @@ func (o *Outbound) Alive() bool { return o.conn.Context().Err() == nil }
 func (o *Outbound) Lost() <-chan struct{} { return o.conn.Context().Done() }
 
 // Welcome reads the other node's Welcome. Later calls return the same result. If the stream was
-// refused, it returns a *RefusedError. It must not run concurrently with Read.
+// rejected, it returns a *RejectedError. It must not run concurrently with Read.
 func (o *Outbound) Welcome() (*lockstepv1.Welcome, error) {
 	o.welcomed.Do(o.readWelcome)
-	return o.welcome, o.refused
+	return o.welcome, o.rejected
 }
 
 // Read returns the payload of the next frame after the Welcome, valid until the
@@ -88,11 +88,11 @@ func (o *Outbound) Read() ([]byte, error) {
 func (o *Outbound) readWelcome() {
 	welcome := new(lockstepv1.Welcome)
 	if err := transport.ReadMessage(o.frames, welcome); err != nil {
-		o.refused = err
+		o.rejected = err
 		return
 	}
 	o.welcome = welcome
 	if welcome.GetProblem() != nil {
-		o.refused = &RefusedError{Node: o.Node, Problem: welcome.GetProblem()}
+		o.rejected = &RejectedError{Node: o.Node, Problem: welcome.GetProblem()}
 	}
 }

@@ -88,15 +88,15 @@ func (w *world) node(name string, change ...func(*Config)) *Manager {
 	return m
 }
 
-// identity accepts every node unless a test sets a refusal.
+// identity accepts every node unless a test sets a rejection.
 type identity struct {
 	peerstest.Anyone
 	cluster, node string
 	process       uint64
 
-	mu      sync.Mutex
-	refuses string
-	refused []string
+	mu       sync.Mutex
+	rejects  string
+	rejected []string
 	// heard lists the nodes that looked for another node and reached this one.
 	heard []string
 }
@@ -112,7 +112,7 @@ func (i *identity) Introduce(string) *lockstepv1.Introduction {
 func (i *identity) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.refuses == node || intro.GetDisk() != "disk of "+node {
+	if i.rejects == node || intro.GetDisk() != "disk of "+node {
 		return problem(lockstepv1.Code_CODE_NO_MEMBER, "%s does not want %s", i.node, node)
 	}
 	return nil
@@ -124,10 +124,10 @@ func (i *identity) Overhear(node string, _ *lockstepv1.Introduction) {
 	i.heard = append(i.heard, node)
 }
 
-func (i *identity) Refused(why *lockstepv1.Problem) {
+func (i *identity) Rejected(why *lockstepv1.Problem) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.refused = append(i.refused, why.GetDetail())
+	i.rejected = append(i.rejected, why.GetDetail())
 }
 
 // acquaint gives each manager the addresses of all others.

@@ -24,7 +24,7 @@ import (
 //lockstep:copy fromACL(*lockstepv1.ACL) authz.List Passwords=-
 //lockstep:copy fromPassword(*lockstepv1.Password) authz.Password Hash=-
 //lockstep:copy fromHeader(*lockstepv1.RequestHeader) engine.Request AckedThrough=AcknowledgedThrough
-//lockstep:copy fromAccessRule(*lockstepv1.AccessRule) authz.Rule Verbs=verbs(Rights)
+//lockstep:copy fromAccessRule(*lockstepv1.AccessRule) authz.Rule Permissions=verbs(Permissions)
 
 func finishFromSetValue(c *engine.SetValue, m *lockstepv1.SetValue) { c.Checked = m.IfVersion != nil }
 
@@ -67,8 +67,8 @@ func sourceOf(link string) *engine.Source {
 	return &engine.Source{Link: link}
 }
 
-// verbs converts a set of rights. Numbers out of range must not turn into existing rights.
-func verbs(set uint32) authz.Verbs { return authz.Verbs(min(set, math.MaxUint8)) }
+// verbs converts a set of permissions. Numbers out of range must not turn into existing permissions.
+func verbs(set uint32) authz.Permissions { return authz.Permissions(min(set, math.MaxUint8)) }
 
 // Small converts a number to uint8. Numbers out of range must not turn into valid ones.
 func Small[N ~int32](n N) uint8 {

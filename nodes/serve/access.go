@@ -14,7 +14,7 @@ import (
 // Operators makes the access decisions that depend on this node's configuration and on the other nodes. *nodes.Node
 // implements it.
 type Operators interface {
-	// Operator reports whether a principal may change members, rights and quotas.
+	// Operator reports whether a principal may change members, permissions and quotas.
 	Operator(principal string) bool
 	// CertificatesRevoked is called when the access control list revokes certificates. It must return
 	// quickly.
@@ -97,23 +97,23 @@ func Revocation(list *authz.List, peer transport.Peer) (by authz.Revoked, revoke
 	return list.Revokes("node/*", peer.Serial, peer.Issued.Unix())
 }
 
-// knownRights caches what one access control list says about a client. revoked is why its credentials are revoked, or "".
-type knownRights struct {
+// knownPermissions caches what one access control list says about a client. revoked is why its credentials are revoked, or "".
+type knownPermissions struct {
 	list    *authz.List
 	of      *authz.Of
 	quota   authz.Quota
 	revoked string
 }
 
-// lookUp returns the current rights and the quota of the client's principal.
-func (c *conn) lookUp(s *Server) knownRights {
+// lookUp returns the current permissions and the quota of the client's principal.
+func (c *conn) lookUp(s *Server) knownPermissions {
 	list := s.ACL()
 	if list == nil {
-		return knownRights{}
+		return knownPermissions{}
 	}
 	known := c.known.Load()
 	if known == nil || known.list != list {
-		known = &knownRights{list: list, of: list.Of(c.key.principal), quota: quotaOf(list, c.key.principal)}
+		known = &knownPermissions{list: list, of: list.Of(c.key.principal), quota: quotaOf(list, c.key.principal)}
 		known.revoked = s.Revoked(c.client)
 		c.known.Store(known)
 	}
@@ -129,10 +129,10 @@ func quotaOf(list *authz.List, principal string) authz.Quota {
 	return quota
 }
 
-// rights returns the current rights of the client's principal.
-func (c *conn) rights(s *Server) *authz.Of { return c.lookUp(s).of }
+// permissions returns the current permissions of the client's principal.
+func (c *conn) permissions(s *Server) *authz.Of { return c.lookUp(s).of }
 
-// endIfRevoked ends the caller if its credentials are revoked, which a relaying node may not know yet. It does not refuse the
+// endIfRevoked ends the caller if its credentials are revoked, which a relaying node may not know yet. It does not reject the
 // request: an earlier attempt may have taken effect, and the client may have a new certificate.
 func (c *Caller) endIfRevoked() (ended bool) {
 	why := c.conn.lookUp(c.server).revoked
@@ -145,18 +145,18 @@ func (c *Caller) endIfRevoked() (ended bool) {
 	return why != ""
 }
 
-// checkAccess returns a refusal if the principal may not make this kind of request on any path, and otherwise nil.
-func (q *request) checkAccess() *engine.Refused {
+// checkAccess returns a rejection if the principal may not make this kind of request on any path, and otherwise nil.
+func (q *request) checkAccess() *engine.Rejected {
 	switch q.row.who {
 	case anybody, knowsSecret, ownSession, eachSession, readsBelow, readsLock, readsHistory:
-		// Only the engine refuses a session's requests, because it remembers its answers. checkReadAccess checks the paths of reads.
+		// Only the engine rejects a session's requests, because it remembers its responses. checkReadAccess checks the paths of reads.
 		return nil
-	case anyRight, secretAndRight:
-		// This keeps a client without rights from filling the log with attempts.
-		if q.conn.rights(q.server).Some() || q.row.who == secretAndRight && q.usesOwnSecret() {
+	case anyPermission, secretAndPermission:
+		// This keeps a client without permissions from filling the log with attempts.
+		if q.conn.permissions(q.server).Some() || q.row.who == secretAndPermission && q.usesOwnSecret() {
 			return nil
 		}
-		return forbid("%q has no rights anywhere: ask an operator for rights", q.Principal())
+		return forbid("%q has no permissions anywhere: ask an operator for permissions", q.Principal())
 	case affectsOthers:
 		if q.mayAffectOthers() {
 			return nil
@@ -178,7 +178,7 @@ func (q *request) mayAffectOthers() bool {
 	return list != nil && len(list.Rules) > 0 || q.operator()
 }
 
-// usesOwnSecret reports whether the command concerns a lease from the time when its principal had rights.
+// usesOwnSecret reports whether the command concerns a lease from the time when its principal had permissions.
 func (q *request) usesOwnSecret() (uses bool) {
 	q.server.replica.Read(func(e *engine.Engine) {
 		uses = e.HasLease(q.Principal(), q.leaseHash())
@@ -186,35 +186,35 @@ func (q *request) usesOwnSecret() (uses bool) {
 	return uses
 }
 
-// checkReadAccess returns a refusal if the principal may not read the requested path, and otherwise nil. The refusal does not reveal
+// checkReadAccess returns a rejection if the principal may not read the requested path, and otherwise nil. The rejection does not reveal
 // whether anything exists there.
-func (q *request) checkReadAccess() *engine.Refused {
+func (q *request) checkReadAccess() *engine.Rejected {
 	switch who := q.row.who; {
 	case who == readsBelow && q.path != "" && !q.view.ReadsAnyBelow(q.path), who == readsLock && !q.view.Reads(q.path):
-		return q.forbidRead("%q may not read %s: ask an operator for the right")
-	case who == readsHistory && !q.conn.rights(q.server).May(authz.Read, q.path): // the other nodes trust this one
-		return q.forbidRead("%q may not read the history of %s: name a path that you may read, or ask an operator for the right")
+		return q.forbidRead("%q may not read %s: ask an operator for the permission")
+	case who == readsHistory && !q.conn.permissions(q.server).May(authz.Read, q.path): // the other nodes trust this one
+		return q.forbidRead("%q may not read the history of %s: name a path that you may read, or ask an operator for the permission")
 	}
 	return nil
 }
 
 // forbidRead denies a read. format takes the principal and the path.
-func (q *request) forbidRead(format string) *engine.Refused {
-	refused := forbid(format, q.Principal(), q.path)
-	refused.Cause = engine.Cause{Permission: authz.Read, Path: q.path}
-	return refused
+func (q *request) forbidRead(format string) *engine.Rejected {
+	rejected := forbid(format, q.Principal(), q.path)
+	rejected.Cause = engine.Cause{Permission: authz.Read, Path: q.path}
+	return rejected
 }
 
-func forbid(format string, args ...any) *engine.Refused {
-	return &engine.Refused{Reason: engine.ReasonForbidden, Detail: fmt.Sprintf(format, args...)}
+func forbid(format string, args ...any) *engine.Rejected {
+	return &engine.Rejected{Reason: engine.ReasonForbidden, Detail: fmt.Sprintf(format, args...)}
 }
 
-// redact removes from a refusal what the client's principal may not read.
-func (c *Caller) redact(r *engine.Refused) *engine.Refused {
+// redact removes from a rejection what the client's principal may not read.
+func (c *Caller) redact(r *engine.Rejected) *engine.Rejected {
 	if r.Holder == nil && len(r.Links) == 0 {
 		return r
 	}
-	of := c.conn.rights(c.server)
+	of := c.conn.permissions(c.server)
 	if of.May(authz.Read, "/") {
 		return r
 	}

@@ -29,11 +29,11 @@ type lastNote struct {
 
 func (l *lastNote) Note(r audit.Record) { l.record = r }
 
-func TestRecordOfARefusalHasOnlyARealPath(t *testing.T) {
+func TestRecordOfARejectionHasOnlyARealPath(t *testing.T) {
 	log := new(lastNote)
 	q := &request{Caller: &Caller{server: &Server{audit: log}, conn: new(conn)}}
 	for _, path := range []string{"/deploy", ""} {
-		q.noteIfForbidden(&engine.Refused{Reason: engine.ReasonForbidden, Cause: engine.Cause{Permission: authz.Acquire, Path: path}})
+		q.noteIfForbidden(&engine.Rejected{Reason: engine.ReasonForbidden, Cause: engine.Cause{Permission: authz.Acquire, Path: path}})
 		assert.Equal(t, path, log.record.Path)
 	}
 }

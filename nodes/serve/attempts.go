@@ -14,28 +14,28 @@ func (q *request) attemptsAt(path string) *lockstepv1.Attempts {
 		return nil
 	}
 	c := q.server.attempts.Of(path, q.view.now)
-	if c.Refused == 0 && c.RefusedSince == 0 {
+	if c.Rejected == 0 && c.RejectedSince == 0 {
 		return nil
 	}
-	return &lockstepv1.Attempts{Granted: c.Granted, Refused: c.Refused, RefusedSinceNs: uint64(c.RefusedSince)}
+	return &lockstepv1.Attempts{Granted: c.Granted, Rejected: c.Rejected, RejectedSinceNs: uint64(c.RejectedSince)}
 }
 
-// countAttempts counts the grants of an entry, and the requests of sessions and leases that it has refused instead of queueing them.
+// countAttempts counts the grants of an entry, and the requests of sessions and leases that it has rejected instead of queueing them.
 func (s *Server) countAttempts(e *engine.Engine, a *replica.Applied) {
 	s.attempts.Follow(a.Outcome.Events)
 	for i, result := range a.Outcome.Results {
-		r, refused := result.(*engine.Refused)
-		if !refused || r.Reason != engine.ReasonHeld || s.tracker.Current() == nil {
+		r, rejected := result.(*engine.Rejected)
+		if !rejected || r.Reason != engine.ReasonHeld || s.tracker.Current() == nil {
 			continue
 		}
 		switch c := a.Entry.Commands[i].(type) {
 		case *engine.Acquire:
 			session, _ := e.Session(c.Session)
 			first := engine.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}
-			s.countRefusal(session.Principal, contested(first, c.And, r.Holder), e.Time())
+			s.countRejection(session.Principal, contested(first, c.And, r.Holder), e.Time())
 		case *engine.AcquireLease:
 			first := engine.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}
-			s.countRefusal(c.Principal, contested(first, c.And, r.Holder), e.Time())
+			s.countRejection(c.Principal, contested(first, c.And, r.Holder), e.Time())
 		}
 	}
 }
@@ -70,22 +70,22 @@ func attemptedKeys(m *lockstepv1.ChangeKeys) (bits keyBits) {
 }
 
 // countAttempts counts the keys that the caller has failed to take. Most such requests never reach the log.
-func (c *keyChange) countAttempts(answer *engine.Keys) {
-	for i := range answer.Keys {
-		state, change := &answer.Keys[i], &c.keys.Keys[i]
-		got := answer.Changed && change.Action != 0
+func (c *keyChange) countAttempts(response *engine.Keys) {
+	for i := range response.Keys {
+		state, change := &response.Keys[i], &c.keys.Keys[i]
+		got := response.Changed && change.Action != 0
 		if !c.attempted.has(i) || got || state.Token == 0 && !state.Blocked {
 			continue
 		}
 		if c.conn.lookUp(c.server).of.May(authz.Acquire, change.Path) { // a mere reader must not raise alerts
-			c.server.countRefusal(c.Principal(), engine.LockRequest{Path: change.Path, Mode: engine.Exclusive}, answer.Time)
+			c.server.countRejection(c.Principal(), engine.LockRequest{Path: change.Path, Mode: engine.Exclusive}, response.Time)
 		}
 	}
 }
 
-func (s *Server) countRefusal(principal string, want engine.LockRequest, now engine.LogTime) {
-	s.attempts.Refuse(principal, want, now)
+func (s *Server) countRejection(principal string, want engine.LockRequest, now engine.LogTime) {
+	s.attempts.Reject(principal, want, now)
 	if s.meter != nil {
-		s.meter.AttemptRefused(want.Path)
+		s.meter.AttemptRejected(want.Path)
 	}
 }

@@ -27,7 +27,7 @@ const (
 // a write error, or a *ProblemError if the node cannot prove that its state is current, or is writing another backup.
 func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w, nil) }
 
-// Backup is like Server.Backup. It also refuses a caller that is not an operator, and records the outcome in the audit log. The
+// Backup is like Server.Backup. It also rejects a caller that is not an operator, and records the outcome in the audit log. The
 // writes of w must fail when the client has stopped reading, and after abort. Another goroutine calls abort, once, after ten minutes
 // or when the caller ends, and Backup waits for it. If the caller has ended already, the error wraps ErrEnded.
 func (c *Caller) Backup(w io.Writer, abort func()) (h backup.Header, err error) {
@@ -59,23 +59,23 @@ func (c *Caller) download(abort func(), send func() error) error {
 	return send()
 }
 
-// requireOperator returns a *ProblemError, and records the refusal, unless the client is an operator.
+// requireOperator returns a *ProblemError, and records the rejection, unless the client is an operator.
 func (s *Server) requireOperator(client *transport.Peer, because string) error {
-	refused := s.Revoked(*client) // the node may have learned of it just now, and ends the client only a moment later
+	rejected := s.Revoked(*client) // the node may have learned of it just now, and ends the client only a moment later
 	if !s.operators.Operator(client.Principal) {
-		refused = fmt.Sprintf("%q is not an operator of this cluster, and %s: ask an operator", client.Principal, because)
+		rejected = fmt.Sprintf("%q is not an operator of this cluster, and %s: ask an operator", client.Principal, because)
 	}
-	if refused == "" {
+	if rejected == "" {
 		return nil
 	}
 	s.note(audit.Record{
-		Action: audit.Refused, Principal: client.Principal, Host: client.Address, Reason: refused,
+		Action: audit.Rejected, Principal: client.Principal, Host: client.Address, Reason: rejected,
 		Address: client.Address, Credential: client.Serial,
 	})
-	return notPermitted(refused)
+	return notPermitted(rejected)
 }
 
-// backup writes a backup for a client, or for the node if that is nil. It checks the client's rights when this node has
+// backup writes a backup for a client, or for the node if that is nil. It checks the client's permissions when this node has
 // everything that was acknowledged before the call.
 func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, error) {
 	began := s.now()
@@ -126,9 +126,9 @@ func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
 	}
 	to := &backupStream{out: deadlineWriter{in.Stream, s.clocks.Mono}}
 	err := s.sendFile(request, to, &in.Peer)
-	switch refused := new(ProblemError); {
-	case errors.As(err, &refused):
-		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: refused.Problem}})
+	switch rejected := new(ProblemError); {
+	case errors.As(err, &rejected):
+		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: rejected.Problem}})
 	case err != nil, to.err != nil: // the client is gone, or reads too slowly
 		in.Stream.Reset()
 		return

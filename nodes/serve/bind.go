@@ -21,7 +21,7 @@ const (
 // hashSecret returns the hash of a secret. The log stores only the hash.
 func hashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
 
-// bindSession lets the connection act for a session. Success is reported at once. A refusal first needs
+// bindSession lets the connection act for a session. Success is reported at once. A rejection first needs
 // proof that this node is still leader and has applied every committed entry.
 func bindSession(q *request) {
 	if err := q.conn.account.Check(fairshare.Bindings); err != nil {
@@ -36,47 +36,47 @@ func bindSession(q *request) {
 			q.Failed(err)
 			return
 		}
-		if refused := q.tryBind(); refused != nil {
+		if rejected := q.tryBind(); rejected != nil {
 			probe.Reached(probe.ServeSessionWasGone)
-			q.refuse(refused)
+			q.reject(rejected)
 		}
 	})
 }
 
 // tryBind binds the session and replies, or returns why it cannot.
-func (q *request) tryBind() (refused *engine.Refused) {
+func (q *request) tryBind() (rejected *engine.Rejected) {
 	b := q.frame.GetBindSession()
 	q.server.replica.Locked(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
 		found = found && !info.Lease && !e.HidesSession(info.Principal, q.Principal())
-		refused = q.mayBind(info, found, b)
-		if refused != nil {
+		rejected = q.mayBind(info, found, b)
+		if rejected != nil {
 			return
 		}
 		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: protoconv.Position(after(e.Index()))}
-		answer := &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}}
+		response := &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}}
 		if b.GetWithoutEvents() {
 			q.conn.bind(e, q.leadership, info.ID)
-			q.reply(answer)
+			q.reply(response)
 			return
 		}
-		q.bind(e, info.ID, answer)
+		q.bind(e, info.ID, response)
 	})
-	return refused
+	return rejected
 }
 
-func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Refused {
+func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Rejected {
 	hash := hashSecret(b.GetSecret())
 	switch {
 	case !found:
-		return &engine.Refused{
+		return &engine.Rejected{
 			Reason: engine.ReasonSessionUnknown,
 			Detail: "the session does not exist: it has expired or ended and is gone; open a new one",
 		}
 	case s.Principal != q.Principal() || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
-		return &engine.Refused{Reason: engine.ReasonNotYours, Detail: "the secret or the principal does not match the session"}
+		return &engine.Rejected{Reason: engine.ReasonWrongCredential, Detail: "the secret or the principal does not match the session"}
 	case s.State == engine.SessionExpired:
-		return &engine.Refused{
+		return &engine.Rejected{
 			Reason: engine.ReasonSessionExpired, Detail: "the session has ended, and its locks are being released; open a new one",
 		}
 	default:
@@ -89,19 +89,19 @@ func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSe
 func (q *request) bindAndReply(opened engine.Opened) {
 	q.server.replica.Locked(func(e *engine.Engine) {
 		opened.Position = after(e.Index())
-		q.bind(e, opened.Session, protoconv.Answer(&opened))
+		q.bind(e, opened.Session, protoconv.Response(&opened))
 	})
 }
 
-// bind records that the connection may act for a session, and sends the answer, which the session's events then follow. No
+// bind records that the connection may act for a session, and sends the response, which the session's events then follow. No
 // entry may be applied meanwhile.
-func (q *request) bind(e *engine.Engine, id engine.SessionID, answer *lockstepv1.NodeFrame) {
+func (q *request) bind(e *engine.Engine, id engine.SessionID, response *lockstepv1.NodeFrame) {
 	q.conn.bind(e, q.leadership, id)
 	if _, found := e.Session(id); found {
 		q.server.pushes.add(id, q.Caller)
 	}
-	answer.Id = q.id
-	q.sendInOrder(answer)
+	response.Id = q.id
+	q.sendInOrder(response)
 }
 
 // after returns the position after all events of an entry.

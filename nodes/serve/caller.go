@@ -13,7 +13,7 @@ import (
 	"lockstep/transport"
 )
 
-// Caller is one client's sequence of requests at this node. It receives their answers, and the events of the sessions that it
+// Caller is one client's sequence of requests at this node. It receives their responses, and the events of the sessions that it
 // has bound. Each request stream of the native protocol has a Caller, and gateways get theirs from Server.Admit.
 type Caller struct {
 	server *Server
@@ -36,8 +36,8 @@ type Caller struct {
 	// ignored counts the consecutive requests of a relayed client that exceeded a limit.
 	ignored int
 	// reads is a semaphore for pending reads and heartbeat batches. answering is held while a large reply is prepared.
-	reads     chan struct{}
-	answering sync.Mutex
+	reads      chan struct{}
+	responding sync.Mutex
 	// pushed holds the sessions whose events go to this caller. ended is set when the caller has
 	// ended. pushes.mu guards both.
 	pushed map[engine.SessionID]struct{}
@@ -45,7 +45,7 @@ type Caller struct {
 	order  order
 }
 
-// sink receives a caller's answers and events, in order. No method blocks. All methods except end behave as in transport.FrameWriter.
+// sink receives a caller's responses and events, in order. No method blocks. All methods except end behave as in transport.FrameWriter.
 type sink interface {
 	TryEnqueueMessage(frame proto.Message) error
 	TryEnqueue(payload []byte) error
@@ -81,9 +81,9 @@ func (c *Caller) Principal() string { return c.conn.key.principal }
 // operator reports whether the caller's principal is an operator.
 func (c *Caller) operator() bool { return c.server.operators.Operator(c.Principal()) }
 
-// backOff pauses a client that has exceeded a limit. Otherwise a client that ignores refusals could keep the node busy. The pause
+// backOff pauses a client that has exceeded a limit. Otherwise a client that ignores rejections could keep the node busy. The pause
 // grows with the number of the principal's streams that are pausing, so more streams gain nothing. A relayed stream is never
-// paused, because its unread data would block the connection between the nodes. It is closed after maxIgnored refusals instead.
+// paused, because its unread data would block the connection between the nodes. It is closed after maxIgnored rejections instead.
 func (c *Caller) backOff(ctx context.Context) {
 	pause := c.pause
 	c.pause = 0
@@ -94,7 +94,7 @@ func (c *Caller) backOff(ctx context.Context) {
 	case c.conn.relay:
 		c.ignored++
 		if c.ignored == maxIgnored {
-			c.endOnError(errIgnoresRefusals)
+			c.endOnError(errIgnoresRejections)
 		}
 		return
 	}
@@ -110,7 +110,7 @@ func (c *Caller) problem(id uint64, p *lockstepv1.Problem) {
 	c.send(&lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_Problem{Problem: p}})
 }
 
-// send queues an answer or an event. It never blocks, because it is called from goroutines that serve all clients.
+// send queues a response or an event. It never blocks, because it is called from goroutines that serve all clients.
 func (c *Caller) send(f *lockstepv1.NodeFrame) {
 	if c.conn.slowReader(c.out) {
 		c.endOnError(errSlowReader)

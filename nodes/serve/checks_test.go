@@ -48,7 +48,7 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_SetRules{SetRules: &lockstepv1.SetRules{Header: h, Path: "/a", Seed: 1}}},
 		{Body: &lockstepv1.ClientFrame_Revoke{Revoke: &lockstepv1.Revoke{Header: h, Path: "/a", Token: 1, Reason: "r"}}},
 		{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{Header: h, Acl: &lockstepv1.ACL{
-			Rules:   []*lockstepv1.AccessRule{{Principal: "p", Path: "/a", Rights: 1}},
+			Rules:   []*lockstepv1.AccessRule{{Principal: "p", Path: "/a", Permissions: 1}},
 			Quotas:  []*lockstepv1.Quota{{Namespace: "/a", Locks: 1}, {Principal: "p", Locks: 1}},
 			Revoked: []*lockstepv1.RevokedCertificate{{Principal: "p", Serial: "1"}},
 		}}}},
@@ -136,8 +136,8 @@ func wrong(f *lockstepv1.ClientFrame) string {
 		return violation
 	}
 	if q.command != nil {
-		if refused := engine.Check(q.command, engine.DefaultLimits()); refused != nil {
-			return refused.Detail
+		if rejected := engine.Check(q.command, engine.DefaultLimits()); rejected != nil {
+			return rejected.Detail
 		}
 	}
 	return ""
@@ -194,7 +194,7 @@ func TestSecretsAreBounded(t *testing.T) {
 	assert.NotEmpty(t, wrong(frame(maxSecret+1)))
 }
 
-// Rights are checked for the path of a request, and an empty one would skip that check.
+// Permissions are checked for the path of a request, and an empty one would skip that check.
 func TestEmptyPrefixIsTheRoot(t *testing.T) {
 	assert.Equal(t, "/", Path(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{}}}))
 }

@@ -96,17 +96,17 @@ func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Sta
 		st = s.ProbedStatus()
 		return st, st.GetWaits()
 	}
-	answer := make(chan *lockstepv1.Status, 1)
+	response := make(chan *lockstepv1.Status, 1)
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Status{Status: &lockstepv1.GetStatus{}}}
-	s.asker.Ask(node, request, func(r *lockstepv1.PeerReply) { answer <- r.GetStatus() })
+	s.asker.Ask(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetStatus() })
 	select {
-	case st = <-answer:
+	case st = <-response:
 	case <-late:
 	}
 	if st != nil {
 		return st, st.GetWaits()
 	}
-	if why := s.peers.Refusal(node); why != "" {
+	if why := s.peers.Rejection(node); why != "" {
 		return nil, node + " is running, but not connected to " + s.id.Node + ": " + why
 	}
 	return nil, node + " does not answer " + s.id.Node
@@ -149,7 +149,7 @@ func getCluster(q *request) {
 	s.statusCache.mu.Unlock()
 	// Before its first proof, this node may lack the rules that protect the counts of the other nodes.
 	proved, _ := s.fresh.last()
-	readsAll := q.conn.rights(s).May(authz.Read, "/")
+	readsAll := q.conn.permissions(s).May(authz.Read, "/")
 	for _, n := range c.GetNodes() {
 		visible := readsAll && (!proved.mono.IsZero() || n.GetMember().GetNode() == s.id.Node)
 		if !visible && n.GetStatus() != nil {

@@ -35,7 +35,7 @@ func (q *request) translate() engine.Command {
 // session and sequence, and returns the first result again.
 func runCommand(q *request) {
 	if errors.Is(q.propose(), propose.ErrFull) {
-		q.pause = pauseAfterRefusal
+		q.pause = pauseAfterRejection
 	}
 }
 
@@ -65,10 +65,10 @@ func (q *request) Decided(result engine.Result) {
 	switch r := result.(type) {
 	case *engine.Opened:
 		q.bindAndReply(*r)
-	case *engine.Refused:
-		q.refuse(r)
+	case *engine.Rejected:
+		q.reject(r)
 	default: // other results bind no session
-		q.reply(protoconv.Answer(result))
+		q.reply(protoconv.Response(result))
 	}
 }
 
@@ -85,7 +85,7 @@ func setACL(q *request) {
 		c := q.command.(*engine.SetACL)
 		if !c.AllowLockout && len(c.List.Revoked) > 0 {
 			if why := q.server.operators.WouldCutOff(q.ctx, &c.List); why != "" {
-				q.refuse(&engine.Refused{Reason: engine.ReasonLockout, Detail: why})
+				q.reject(&engine.Rejected{Reason: engine.ReasonLockout, Detail: why})
 				return
 			}
 		}

@@ -50,8 +50,8 @@ type conn struct {
 
 	// watched registers, once, the callback that removes the conn when its connection closes.
 	watched sync.Once
-	// known holds the rights of the principal; see rights.
-	known atomic.Pointer[knownRights]
+	// known holds the permissions of the principal; see permissions.
+	known atomic.Pointer[knownPermissions]
 }
 
 // minPruneSize is the minimum size at which a connection prunes its bound sessions.

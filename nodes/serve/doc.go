@@ -3,9 +3,9 @@
 // to locks and sessions are decided by the engine, in log order.
 //
 // table.go has one row for each kind of request, and Caller.submit follows that row. A stream of the native protocol calls submit
-// directly (ops.go). A gateway calls Handle, which submits the request and waits for its answer.
+// directly (ops.go). A gateway calls Handle, which submits the request and waits for its response.
 //
-// A request can fail in two ways. A refusal is the cluster's decision, for example because the lock is held. A problem means that
+// A request can fail in two ways. A rejection is the cluster's decision, for example because the lock is held. A problem means that
 // the request was not decided, or that its outcome is unknown, for example because there is no leader.
 //
 // A principal, the authenticated identity of a client, is limited in two ways. Its quota is set by operators, and includes a rate of

@@ -22,11 +22,11 @@ func ProblemOf(err error) *lockstepv1.Problem {
 	return nil
 }
 
-// RefusalError is returned by Retry.Do if the cluster refused a request. The request had no effect.
-type RefusalError struct{ Refusal *lockstepv1.Refusal }
+// RejectionError is returned by Retry.Do if the cluster rejected a request. The request had no effect.
+type RejectionError struct{ Rejection *lockstepv1.Rejection }
 
-// Error returns why the request was refused, and what to do.
-func (e *RefusalError) Error() string { return e.Refusal.GetDetail() }
+// Error returns why the request was rejected, and what to do.
+func (e *RejectionError) Error() string { return e.Rejection.GetDetail() }
 
 // InDoubtError is returned by Retry.Do if a request may or may not have taken effect.
 type InDoubtError struct {
@@ -48,8 +48,8 @@ var (
 	// errSlowReader ends the stream of a client that reads replies more slowly than it sends
 	// requests.
 	errSlowReader = errors.New("the client reads too slowly")
-	// errIgnoresRefusals ends the relayed stream of a client that keeps sending too many requests.
-	errIgnoresRefusals = errors.New("the client keeps exceeding its limits and ignores the refusals")
+	// errIgnoresRejections ends the relayed stream of a client that keeps sending too many requests.
+	errIgnoresRejections = errors.New("the client keeps exceeding its limits and ignores the rejections")
 	// errRelayEnded ends the writer to the leader when the relay ends.
 	errRelayEnded = errors.New("the relay has ended")
 	// errLeadershipOver means that the leadership ended while a read was prepared. It also ends the callers of a leadership.

@@ -16,12 +16,12 @@ import (
 // encodeCostPerByte estimates the CPU time to encode one byte of JSON.
 const encodeCostPerByte = 20 * time.Nanosecond
 
-// Permit lets a gateway refuse a request before it reads it. name is the request's name in ClientFrame, or "" if it has none, and bytes
-// is its length, or -1. Permit returns a *RefusalError if the principal may make no such request, and a *ProblemError or the cause of
+// Permit lets a gateway reject a request before it reads it. name is the request's name in ClientFrame, or "" if it has none, and bytes
+// is its length, or -1. Permit returns a *RejectionError if the principal may make no such request, and a *ProblemError or the cause of
 // ctx if this node cannot know. Handle checks again.
 func (c *Caller) Permit(ctx context.Context, name protoreflect.Name, bytes int64) error {
 	q := &request{Caller: c, ctx: ctx, row: table[name]}
-	if q.row == nil || q.row.who != operatorsOnly && q.row.who != anyRight {
+	if q.row == nil || q.row.who != operatorsOnly && q.row.who != anyPermission {
 		if bytes <= transport.OrdinaryFrame {
 			return nil
 		}
@@ -30,19 +30,19 @@ func (c *Caller) Permit(ctx context.Context, name protoreflect.Name, bytes int64
 	if q.checkAccess() == nil {
 		return nil
 	}
-	if err := c.server.refreshACL(ctx); err != nil { // the right may be new
+	if err := c.server.refreshACL(ctx); err != nil { // the permission may be new
 		return err
 	}
-	refused := q.checkAccess()
-	if refused == nil {
+	rejected := q.checkAccess()
+	if rejected == nil {
 		return nil
 	}
-	q.noteIfForbidden(refused)
-	return &RefusalError{protoconv.Answer(refused).GetRefusal()}
+	q.noteIfForbidden(rejected)
+	return &RejectionError{protoconv.Response(rejected).GetRejection()}
 }
 
-// largeRequest is the row for a long request of any kind. A principal without rights has no use for one.
-var largeRequest = &row{who: anyRight}
+// largeRequest is the row for a long request of any kind. A principal without permissions has no use for one.
+var largeRequest = &row{who: anyPermission}
 
 // Charge counts a request that never reaches Handle, such as a malformed one, towards the principal's request quota. If the quota is
 // used up, Charge pauses as Handle would, and returns a *ProblemError. It may do nothing once the caller has ended.
@@ -58,7 +58,7 @@ func (c *Caller) Charge() error {
 	if problem == nil {
 		return nil
 	}
-	c.pause = pauseAfterRefusal
+	c.pause = pauseAfterRejection
 	c.backOff(ctx)
 	return &ProblemError{problem}
 }
@@ -95,7 +95,7 @@ func (c *Caller) ChargeOverhead(bytes int) time.Duration {
 	return c.conn.account.ChargeOverhead(bytes, c.server.clocks.Mono.Now())
 }
 
-// ChargeEncoding charges the principal for the CPU time of encoding an answer, if that is large.
+// ChargeEncoding charges the principal for the CPU time of encoding a response, if that is large.
 func (c *Caller) ChargeEncoding(bytes int) {
 	if bytes > transport.OrdinaryFrame {
 		c.conn.account.SettleWork(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
@@ -107,10 +107,10 @@ func (c *Caller) ChargeEncoding(bytes int) {
 func (c *Caller) Sending(bytes int, send func()) error {
 	c.ChargeEncoding(bytes)
 	if account := c.conn.account; bytes > transport.OrdinaryFrame {
-		if err := account.Take(fairshare.Answers, int64(bytes)); err != nil {
+		if err := account.Take(fairshare.Responses, int64(bytes)); err != nil {
 			return &ProblemError{exhausted(err)}
 		}
-		defer account.Add(fairshare.Answers, -int64(bytes))
+		defer account.Add(fairshare.Responses, -int64(bytes))
 	}
 	send()
 	return nil
@@ -140,7 +140,7 @@ func (c *Caller) Work(ctx context.Context, work func() time.Duration) bool {
 // IgnoreEvents discards the caller's events, for gateways that never call Next. It must be called before the first request.
 func (c *Caller) IgnoreEvents() { c.inbox.dropEvents = true }
 
-// ShedAfter makes Handle refuse a request that has waited this long behind others of the caller, with CODE_RESOURCE_EXHAUSTED. A
+// ShedAfter makes Handle reject a request that has waited this long behind others of the caller, with CODE_RESOURCE_EXHAUSTED. A
 // gateway with a deadline would otherwise send it too late to learn its outcome. It must be called before the first request.
 func (c *Caller) ShedAfter(d time.Duration) { c.inbox.shedAfter = d }
 

@@ -21,9 +21,9 @@ import (
 // requests.
 func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	in := newInbox(peer)
-	account, leave, refused := s.peers.Admit(in)
-	if refused != nil {
-		return nil, &ProblemError{refused}
+	account, leave, rejected := s.peers.Admit(in)
+	if rejected != nil {
+		return nil, &ProblemError{rejected}
 	}
 	c := s.newCaller(s.conns.enter(connKey{number: s.admitted.Add(1), principal: peer.Principal}, peer, account), in)
 	c.inbox = in
@@ -40,12 +40,12 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	return c, nil
 }
 
-// Handle executes a request for a Caller from Admit, and waits for the answer. The request takes the same path as one from a stream:
-// the node checks its fields and the caller's rights and quotas, relays it to the leader under the caller's principal, and
-// records refusals in the audit log. Handle is safe for concurrent use. It ignores the request's ID, and does not retain the
-// request. The answer must not be modified.
+// Handle executes a request for a Caller from Admit, and waits for the response. The request takes the same path as one from a stream:
+// the node checks its fields and the caller's permissions and quotas, relays it to the leader under the caller's principal, and
+// records rejections in the audit log. Handle is safe for concurrent use. It ignores the request's ID, and does not retain the
+// request. The response must not be modified.
 //
-// A refusal is an answer, not an error. So is Queued: the grant, or the end of the wait, follows as an event from Caller.Next.
+// A rejection is a response, not an error. So is Queued: the grant, or the end of the wait, follows as an event from Caller.Next.
 //
 // The error is a *ProblemError, the cause of ctx, or wraps ErrEnded. In the last two cases, and with CODE_UNKNOWN_OUTCOME, the request
 // may have taken effect. It takes effect only once if a caller that has bound its session repeats it with the same header; see Retry.
@@ -64,16 +64,16 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 		return nil, err
 	}
 	select {
-	case <-a.answered:
+	case <-a.responded:
 	case <-ctx.Done():
 	}
-	switch answer := in.collect(a); {
-	case answer != nil && answer.GetProblem() == nil:
-		return answer, nil
-	case ctx.Err() != nil && answer.GetProblem().GetCode() != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
+	switch response := in.collect(a); {
+	case response != nil && response.GetProblem() == nil:
+		return response, nil
+	case ctx.Err() != nil && response.GetProblem().GetCode() != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
 		return nil, context.Cause(ctx) // any other problem may just be a consequence of the cancellation
 	default:
-		return nil, &ProblemError{answer.GetProblem()}
+		return nil, &ProblemError{response.GetProblem()}
 	}
 }
 
@@ -145,8 +145,8 @@ func (c *Caller) awaitTurn(ctx context.Context, bytes int) error {
 	return errShed
 }
 
-// Next waits for the next events of a session that this caller was the last to open or bind, or for the answer
-// to a request that another caller sent for it. They arrive in log order, and those before an answer's position are available
+// Next waits for the next events of a session that this caller was the last to open or bind, or for the response
+// to a request that another caller sent for it. They arrive in log order, and those before a response's position are available
 // when Handle returns it. Only one goroutine at a time may call Next.
 //
 // The error is the cause of ctx, or wraps ErrEnded. Events may then be lost, and a new Caller must read the state with

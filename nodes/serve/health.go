@@ -46,14 +46,14 @@ func (s *Server) measure() <-chan struct{} {
 			continue
 		}
 		open.Add(1)
-		s.ask(v.Node, func(_ time.Duration, answered bool) { // this request may have to open a stream
-			if !answered {
+		s.ask(v.Node, func(_ time.Duration, responded bool) { // this request may have to open a stream
+			if !responded {
 				h.note(v.Node, 0)
 				open.Done()
 				return
 			}
-			s.ask(v.Node, func(took time.Duration, answered bool) {
-				if answered {
+			s.ask(v.Node, func(took time.Duration, responded bool) {
+				if responded {
 					h.note(v.Node, took)
 				}
 				open.Done()
@@ -78,12 +78,12 @@ func (s *Server) await(done <-chan struct{}) {
 }
 
 // ask calls answered once with the time that a node took to answer.
-func (s *Server) ask(node string, answered func(took time.Duration, ok bool)) {
+func (s *Server) ask(node string, responded func(took time.Duration, ok bool)) {
 	begun := s.clocks.Mono.Now()
 	s.asker.Ask(node, &lockstepv1.PeerRequest{
 		Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}},
 	}, func(r *lockstepv1.PeerReply) {
-		answered(s.clocks.Mono.Since(begun), r != nil)
+		responded(s.clocks.Mono.Since(begun), r != nil)
 	})
 }
 

@@ -34,17 +34,17 @@ func (s *Server) AuditLost() uint64 {
 	return s.audit.Lost()
 }
 
-// noteIfForbidden records a refusal if the client tried to use another client's session, or lacks a right.
-func (q *request) noteIfForbidden(refused *engine.Refused) {
-	if refused.Reason != engine.ReasonNotYours && refused.Reason != engine.ReasonForbidden {
+// noteIfForbidden records a rejection if the client tried to use another client's session, or lacks a permission.
+func (q *request) noteIfForbidden(rejected *engine.Rejected) {
+	if rejected.Reason != engine.ReasonWrongCredential && rejected.Reason != engine.ReasonForbidden {
 		return
 	}
-	path := refused.Path
-	if c, is := q.command.(*engine.AcquireLease); is && refused.Cause == (engine.Cause{}) && checkPath(c.Path) == "" {
-		path = c.Path // the principal has no right anywhere
+	path := rejected.Path
+	if c, is := q.command.(*engine.AcquireLease); is && rejected.Cause == (engine.Cause{}) && checkPath(c.Path) == "" {
+		path = c.Path // the principal has no permission anywhere
 	}
 	r := audit.Record{
-		Action: audit.Refused, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: refused.Detail, Relay: q.conn.key.node,
+		Action: audit.Rejected, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: rejected.Detail, Relay: q.conn.key.node,
 		Address: q.conn.client.Address, Credential: q.conn.client.Serial,
 	}
 	if !q.conn.relay {
@@ -63,7 +63,7 @@ func listHistory(q *request) {
 	m := q.frame.GetListHistory()
 	query, _ := audit.FromRequest(m) // checkHistory has seen its error
 	q.searched = q.server.searchAll(q.ctx, m, query, func(found *lockstepv1.History) {
-		if !q.conn.rights(q.server).May(authz.Read, "/") {
+		if !q.conn.permissions(q.server).May(authz.Read, "/") {
 			for _, gap := range found.GetMissing() { // it may concern locks that the client must not know of
 				gap.Principal, gap.Lost = "", 0
 			}
@@ -72,7 +72,7 @@ func listHistory(q *request) {
 	})
 }
 
-// checkACLKnown returns nil if this node can say who has which rights. After a start, a node may lack the access
+// checkACLKnown returns nil if this node can say who has which permissions. After a start, a node may lack the access
 // control list until a leader tells it which entries are committed.
 func (s *Server) checkACLKnown() *lockstepv1.Problem {
 	if s.CaughtUp() || s.ACL() != nil {
@@ -82,7 +82,7 @@ func (s *Server) checkACLKnown() *lockstepv1.Problem {
 		"because it has not found a leader since it started; ask another node, or read the files of its audit log")
 }
 
-// searchResult is one node's answer.
+// searchResult is one node's response.
 type searchResult struct {
 	node    string
 	found   audit.Found
@@ -94,10 +94,10 @@ type searchResult struct {
 // have finished or timed out, even if the client is gone. Otherwise clients that do not wait could overload the other nodes.
 // It returns how long the nodes have worked, without the time spent waiting for the network or for a node that is down.
 func (s *Server) searchAll(
-	ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, answer func(*lockstepv1.History),
+	ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, response func(*lockstepv1.History),
 ) (work time.Duration) {
 	nodes := s.nodes()
-	answers := make(chan searchResult, len(nodes)+1)
+	responses := make(chan searchResult, len(nodes)+1)
 	asked := map[string]bool{s.id.Node: true}
 	for _, member := range nodes {
 		node := member.GetNode()
@@ -106,19 +106,19 @@ func (s *Server) searchAll(
 		}
 		asked[node] = true
 		s.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
-			answer := searchResult{node: node, problem: r.GetProblem().GetDetail(), work: time.Duration(r.GetHistory().GetWorkNs())}
-			answer.found = audit.FromAnswer(r.GetHistory())
-			if r.GetHistory() == nil && answer.problem == "" {
-				answer.problem = "it did not answer"
+			response := searchResult{node: node, problem: r.GetProblem().GetDetail(), work: time.Duration(r.GetHistory().GetWorkNs())}
+			response.found = audit.FromResponse(r.GetHistory())
+			if r.GetHistory() == nil && response.problem == "" {
+				response.problem = "it did not answer"
 			}
-			answers <- answer
+			responses <- response
 		})
 	}
 	own := searchResult{node: s.id.Node}
 	began := s.clocks.Mono.Now()
 	own.found, own.problem = s.bySearchTime(ctx, q)
 	own.work = s.clocks.Mono.Since(began)
-	answers <- own
+	responses <- own
 
 	wait := historyTimeout
 	if m.GetWaitNs() > 0 {
@@ -128,11 +128,11 @@ func (s *Server) searchAll(
 	defer early.Stop()
 	defer last.Stop()
 	got := map[string]searchResult{}
-	tell := sync.OnceFunc(func() { answer(merged(nodes, got, own.node, q.Limit)) })
+	tell := sync.OnceFunc(func() { response(merged(nodes, got, own.node, q.Limit)) })
 	defer tell()
 	for len(got) < len(asked) {
 		select {
-		case a := <-answers:
+		case a := <-responses:
 			got[a.node] = a
 			work += a.work
 		case <-early.Chan():
@@ -144,13 +144,13 @@ func (s *Server) searchAll(
 	return work
 }
 
-// merged combines the answers in the order of the members, so that equal answers give equal results.
+// merged combines the responses in the order of the members, so that equal answers give equal results.
 func merged(members []*lockstepv1.Member, got map[string]searchResult, own string, limit int) *lockstepv1.History {
 	var found []audit.Found
 	var sources []*lockstepv1.HistorySource
 	add := func(node string) {
-		a, answered := got[node]
-		if !answered {
+		a, responded := got[node]
+		if !responded {
 			a.problem = "it did not answer in time"
 		}
 		if a.problem == "" {
@@ -167,9 +167,9 @@ func merged(members []*lockstepv1.Member, got map[string]searchResult, own strin
 		add(own)
 	}
 	all := audit.Merge(found, limit)
-	answer := audit.Answer(&all)
-	answer.Nodes = sources
-	return answer
+	response := audit.Respond(&all)
+	response.Nodes = sources
+	return response
 }
 
 // bySearchTime searches this node's own audit log.
@@ -205,9 +205,9 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 			done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_MEMBER, Detail: problem})
 			return
 		}
-		answer := audit.Answer(&found)
-		answer.WorkNs = int64(s.clocks.Mono.Since(began))
-		done(answer, nil)
+		response := audit.Respond(&found)
+		response.WorkNs = int64(s.clocks.Mono.Since(began))
+		done(response, nil)
 	}()
 }
 

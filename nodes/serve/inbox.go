@@ -41,9 +41,9 @@ type inbox struct {
 
 // pendingCall is a request for which Handle is waiting. answered is signaled once answer is set.
 type pendingCall struct {
-	request  *lockstepv1.ClientFrame
-	answer   *lockstepv1.NodeFrame
-	answered chan struct{}
+	request   *lockstepv1.ClientFrame
+	response  *lockstepv1.NodeFrame
+	responded chan struct{}
 }
 
 var (
@@ -59,7 +59,7 @@ func newInbox(peer transport.Peer) *inbox {
 
 // expect assigns an ID to a request, and registers it. The caller must call collect.
 func (in *inbox) expect(request *lockstepv1.ClientFrame) *pendingCall {
-	a := &pendingCall{answered: make(chan struct{}, 1)}
+	a := &pendingCall{responded: make(chan struct{}, 1)}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.last++
@@ -68,12 +68,12 @@ func (in *inbox) expect(request *lockstepv1.ClientFrame) *pendingCall {
 	return a
 }
 
-// collect returns the answer to a request, or nil. An answer that comes later is dropped.
+// collect returns the response to a request, or nil. A response that comes later is dropped.
 func (in *inbox) collect(a *pendingCall) *lockstepv1.NodeFrame {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	delete(in.waiting, a.request.GetId())
-	return a.answer
+	return a.response
 }
 
 // lockSubmit acquires submitLock. It returns false if ctx ends first.
@@ -99,9 +99,9 @@ func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
 	if err := in.Err(); err != nil {
 		return err
 	}
-	if a := in.waiting[f.GetId()]; a != nil && a.answer == nil {
-		a.answer = f
-		a.answered <- struct{}{}
+	if a := in.waiting[f.GetId()]; a != nil && a.response == nil {
+		a.response = f
+		a.responded <- struct{}{}
 	}
 	inSequence := f.GetSessionEvents() != nil || f.GetSession() != 0
 	if f.GetId() != 0 || !inSequence || in.dropEvents {

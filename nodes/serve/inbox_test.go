@@ -25,9 +25,9 @@ func TestCallerThatReadsNoEventsIsCutOff(t *testing.T) {
 	}
 	require.ErrorIs(t, in.Err(), ErrEnded)
 	require.ErrorIs(t, in.Err(), errSlowReader)
-	assert.Greater(t, shares.Usage(fairshare.Answers).Used, int64(maxUnsentBytes))
+	assert.Greater(t, shares.Usage(fairshare.Responses).Used, int64(maxUnsentBytes))
 	in.drop()
-	assert.Zero(t, shares.Usage(fairshare.Answers).Used)
+	assert.Zero(t, shares.Usage(fairshare.Responses).Used)
 }
 
 func TestIgnoredEventsTakeNoRoom(t *testing.T) {
@@ -35,5 +35,5 @@ func TestIgnoredEventsTakeNoRoom(t *testing.T) {
 	in.onResize = unread(shares.Enter("p"))
 	(&Caller{inbox: in}).IgnoreEvents()
 	require.NoError(t, in.TryEnqueueMessage(&lockstepv1.NodeFrame{Session: 1}))
-	assert.Zero(t, shares.Usage(fairshare.Answers).Used)
+	assert.Zero(t, shares.Usage(fairshare.Responses).Used)
 }

@@ -41,7 +41,7 @@ type keyQueue struct {
 // begin registers a change, and returns the queued attempts to propose right behind it. If another change of one of its keys is
 // in flight, begin registers nothing, and returns a channel that is closed when that change has an outcome.
 func (qs *keyQueues) begin(c *keyChange) (successors []*keyChange, busy <-chan struct{}) {
-	if c.keys.IsRetry { // the rights of a retry are not checked yet, so it must not hold up others
+	if c.keys.IsRetry { // the permissions of a retry are not checked yet, so it must not hold up others
 		return nil, nil
 	}
 	qs.mu.Lock()
@@ -71,12 +71,12 @@ func (qs *keyQueues) begin(c *keyChange) (successors []*keyChange, busy <-chan s
 func (qs *keyQueues) end(c *keyChange, result engine.Result) (successors []*keyChange) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	answer, _ := result.(*engine.Keys)
+	response, _ := result.(*engine.Keys)
 	for i := range c.keys.Keys {
 		k := &c.keys.Keys[i]
 		switch queue := qs.byPath[k.Path]; {
 		case queue == nil || queue.inFlight != c:
-		case queue.idle == nil || answer == nil || !answer.Changed || answer.Keys[i].Blocked:
+		case queue.idle == nil || response == nil || !response.Changed || response.Keys[i].Blocked:
 			qs.drop(k.Path, queue)
 		default:
 			queue.inFlight = nil

@@ -45,7 +45,7 @@ type keyChange struct {
 func changeKeys(q *request) {
 	c := &keyChange{request: q, keys: q.command.(*engine.ChangeKeys)}
 	if c.keys.Changes() {
-		if answer, busy := c.attempt(); answer == nil && busy == nil {
+		if response, busy := c.attempt(); response == nil && busy == nil {
 			return
 		}
 	}
@@ -80,46 +80,46 @@ func (c *keyChange) afterQuorumCheck() {
 			return
 		}
 	}
-	answer, busy := c.attempt()
-	if lacksRoom(answer) {
+	response, busy := c.attempt()
+	if lacksCapacity(response) {
 		busy = c.dropOldReceipts()
 	}
-	for ; busy != nil; answer, busy = c.attempt() {
+	for ; busy != nil; response, busy = c.attempt() {
 		<-busy // every proposal has an outcome
 	}
-	if answer != nil && !c.leadership.Valid() { // its clock says nothing about the entries of a successor
+	if response != nil && !c.leadership.Valid() { // its clock says nothing about the entries of a successor
 		c.request.Failed(leadership.ErrOver)
 		return
 	}
-	if keys, is := answer.(*engine.Keys); is {
+	if keys, is := response.(*engine.Keys); is {
 		keys.Time = max(keys.Time, c.leadership.Now())
 	}
-	if answer != nil && !c.endIfRevoked() {
-		c.answerKeys(answer)
+	if response != nil && !c.endIfRevoked() {
+		c.respondToKeys(response)
 	}
 }
 
-// attempt returns an answer from this node's state, or a channel that is closed when a conflicting change
+// attempt returns a response from this node's state, or a channel that is closed when a conflicting change
 // completes. If it returns neither, it has proposed the command.
-func (c *keyChange) attempt() (answer engine.Result, busy <-chan struct{}) {
+func (c *keyChange) attempt() (response engine.Result, busy <-chan struct{}) {
 	var successors []*keyChange
 	c.server.replica.Locked(func(e *engine.Engine) {
 		var needsLog bool
-		answer, needsLog = e.DryRun(c.keys)
+		response, needsLog = e.DryRun(c.keys)
 		if needsLog {
 			successors, busy = c.server.keyQueues.begin(c)
 		}
-		c.mayQueue = c.polls && (answer != nil || busy != nil) && e.Admits(c.keys)
+		c.mayQueue = c.polls && (response != nil || busy != nil) && e.Admits(c.keys)
 	})
-	if answer == nil && busy == nil {
+	if response == nil && busy == nil {
 		proposeAll(c)
 		proposeAll(successors...)
 	}
-	return answer, busy
+	return response, busy
 }
 
 // dropOldReceipts returns a channel that is closed when an entry has had the chance to drop old receipts, or nil if there are none.
-// The command itself must not be that entry: its refusal would leave a new receipt, and pollers would keep the memory full.
+// The command itself must not be that entry: its rejection would leave a new receipt, and pollers would keep the memory full.
 func (c *keyChange) dropOldReceipts() <-chan struct{} {
 	var old bool
 	c.server.replica.Locked(func(e *engine.Engine) { old = e.HasOldReceipts(c.leadership.Now()) })
@@ -129,9 +129,9 @@ func (c *keyChange) dropOldReceipts() <-chan struct{} {
 	return c.leadership.Tick()
 }
 
-func lacksRoom(answer engine.Result) bool {
-	refusal, refused := answer.(*engine.Refused)
-	return refused && refusal.Reason == engine.ReasonResourceExhausted
+func lacksCapacity(response engine.Result) bool {
+	rejection, rejected := response.(*engine.Rejected)
+	return rejected && rejection.Reason == engine.ReasonResourceExhausted
 }
 
 func proposeAll(changes ...*keyChange) {
@@ -143,7 +143,7 @@ func proposeAll(changes ...*keyChange) {
 // Decided implements propose.Completion.
 func (c *keyChange) Decided(result engine.Result) {
 	proposeAll(c.server.keyQueues.end(c, result)...)
-	c.answerKeys(result)
+	c.respondToKeys(result)
 }
 
 // Failed implements propose.Completion.
@@ -152,20 +152,20 @@ func (c *keyChange) Failed(err error) {
 	c.request.Failed(err)
 }
 
-func (c *keyChange) answerKeys(result engine.Result) {
+func (c *keyChange) respondToKeys(result engine.Result) {
 	if keys, is := result.(*engine.Keys); is {
 		bytes := 0
 		for i := range keys.Keys {
 			bytes += len(keys.Keys[i].Data)
 		}
-		c.chargeAnswer(bytes)
+		c.chargeResponse(bytes)
 		c.countAttempts(keys)
 	}
 	c.request.Decided(result)
 }
 
-// chargeAnswer counts a long answer to a short request towards the principal's quota.
-func (q *request) chargeAnswer(bytes int) {
+// chargeResponse counts a long answer to a short request towards the principal's quota.
+func (q *request) chargeResponse(bytes int) {
 	if bytes >= bytesPerRequest {
 		q.server.chargeWork(q.Principal(), bytes/bytesPerRequest)
 	}

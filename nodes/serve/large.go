@@ -19,12 +19,12 @@ const (
 	// slowReaderBytes is what a stream may leave unread while its principal leaves too much unread on all its
 	// streams. Beyond it, the client is disconnected.
 	slowReaderBytes = 64 << 10
-	// pauseAfterRefusal is how long the node stops reading a stream after a request exceeded a rate limit, and pauseWithoutMemory
+	// pauseAfterRejection is how long the node stops reading a stream after a request exceeded a rate limit, and pauseWithoutMemory
 	// after one exceeded the memory limit. Both grow with the number of the principal's paused streams, up to maxPause.
-	pauseAfterRefusal  = 10 * time.Millisecond
-	pauseWithoutMemory = time.Second
-	maxPause           = 10 * time.Second
-	// maxIgnored is how many such refusals in a row a relayed stream may get.
+	pauseAfterRejection = 10 * time.Millisecond
+	pauseWithoutMemory  = time.Second
+	maxPause            = 10 * time.Second
+	// maxIgnored is how many such rejections in a row a relayed stream may get.
 	maxIgnored = 1000
 	// writeTimeout is how long a client may take to read the next writeChunk.
 	writeTimeout = 15 * time.Second
@@ -71,12 +71,12 @@ func (q *request) waitForShare() (counted time.Duration, ok bool) {
 	return counted, true
 }
 
-// answerLarge sends a reply that may be large. The node prepares one such reply at a time per caller, and maxConcurrentLarge in total,
+// respondLarge sends a reply that may be large. The node prepares one such reply at a time per caller, and maxConcurrentLarge in total,
 // round-robin among principals. counted is the estimate from waitForShare.
-func (q *request) answerLarge(counted time.Duration) {
+func (q *request) respondLarge(counted time.Duration) {
 	s := q.server
-	q.answering.Lock()
-	defer q.answering.Unlock()
+	q.responding.Lock()
+	defer q.responding.Unlock()
 	operator := q.operator()
 	q.acquireLargeSlot(operator)
 	q.turn = &turn{slots: s.largeSlots, clock: s.clocks.Mono, principal: q.Principal(), began: s.clocks.Mono.Now(), counted: counted}
@@ -87,12 +87,12 @@ func (q *request) answerLarge(counted time.Duration) {
 	switch {
 	case q.out.Err() != nil: // the client is gone
 	default:
-		if err := q.conn.account.Take(fairshare.Answers, maxUnsentBytes); err != nil {
+		if err := q.conn.account.Take(fairshare.Responses, maxUnsentBytes); err != nil {
 			q.fail(exhausted(err))
 			return
 		}
-		q.conn.account.Add(fairshare.Answers, -maxUnsentBytes) // the writer counts what the answer really takes
-		q.answerRead()
+		q.conn.account.Add(fairshare.Responses, -maxUnsentBytes) // the writer counts what the response really takes
+		q.respondToRead()
 	}
 }
 
@@ -115,12 +115,12 @@ func (q *request) acquireLargeSlot(operator bool) {
 
 // unread returns a function that counts what the clients of a principal have not read.
 func unread(a *fairshare.Account) func(change int) {
-	return func(change int) { a.Add(fairshare.Answers, int64(change)) }
+	return func(change int) { a.Add(fairshare.Responses, int64(change)) }
 }
 
 // slowReader reports whether a stream has a backlog while its principal is over its limit of unread answers.
 func (c *conn) slowReader(out sink) bool {
-	return c.account.Full(fairshare.Answers) && out.Pending() > slowReaderBytes
+	return c.account.Full(fairshare.Responses) && out.Pending() > slowReaderBytes
 }
 
 // deadlineWriter is a stream whose writes continue as long as the client keeps reading.

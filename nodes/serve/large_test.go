@@ -90,17 +90,17 @@ func TestFullLockIsToldWhole(t *testing.T) {
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}},
 	} {
 		f.Id = uint64(id) + 1
-		requestOf(t, c, f).answerRead()
-		answer := new(lockstepv1.NodeFrame)
-		require.NoError(t, transport.ReadMessage(frames, answer))
-		assert.Equal(t, f.GetId(), answer.GetId())
-		assert.Less(t, proto.Size(answer), maxUnsentBytes)
-		locks := append(answer.GetLockList().GetLocks(), answer.GetExplanation().GetLock())
+		requestOf(t, c, f).respondToRead()
+		response := new(lockstepv1.NodeFrame)
+		require.NoError(t, transport.ReadMessage(frames, response))
+		assert.Equal(t, f.GetId(), response.GetId())
+		assert.Less(t, proto.Size(response), maxUnsentBytes)
+		locks := append(response.GetLockList().GetLocks(), response.GetExplanation().GetLock())
 		assert.Len(t, locks[0].GetHolders(), holders)
 	}
 }
 
-// Unread replies must not fill the node's memory. Beyond a limit, the node refuses large replies to
+// Unread replies must not fill the node's memory. Beyond a limit, the node rejects large replies to
 // a principal until its clients have read the earlier ones. Others still get theirs.
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	r, path, _ := fullLock(t)
@@ -112,22 +112,22 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		t.Cleanup(func() { in.Close() })
 		c := s.newCaller(&conn{account: account}, piped{transport.NewCountedWriter(out, maxUnsentBytes, unread(account))})
 		q := requestOf(t, c, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}})
-		answered, r := make(chan struct{}), *q.row
-		r.answer = func(q *request) {
+		responded, r := make(chan struct{}), *q.row
+		r.response = func(q *request) {
 			explain(q)
-			close(answered)
+			close(responded)
 		}
 		q.row = &r
-		go q.answerLarge(0)
+		go q.respondLarge(0)
 		select {
-		case <-answered:
+		case <-responded:
 			return nil
 		case problem := <-problems(in):
 			return problem
 		}
 	}
-	limit := fairshare.DefaultLimits()[fairshare.Answers]
-	shares.Enter("p").Add(fairshare.Answers, limit-2*maxUnsentBytes) // left unread on other streams
+	limit := fairshare.DefaultLimits()[fairshare.Responses]
+	shares.Enter("p").Add(fairshare.Responses, limit-2*maxUnsentBytes) // left unread on other streams
 	asked := 1
 	for ; ask("p") == nil; asked++ {
 		require.Less(t, asked, 5)
@@ -144,9 +144,9 @@ func problems(in io.Reader) <-chan *lockstepv1.Problem {
 		if _, err := io.ReadFull(in, first[:]); err != nil || first[0] != 0 {
 			return // a large reply
 		}
-		answer := new(lockstepv1.NodeFrame)
-		if transport.ReadMessage(transport.NewFrameReader(io.MultiReader(bytes.NewReader(first[:]), in), 64<<10), answer) == nil {
-			c <- answer.GetProblem()
+		response := new(lockstepv1.NodeFrame)
+		if transport.ReadMessage(transport.NewFrameReader(io.MultiReader(bytes.NewReader(first[:]), in), 64<<10), response) == nil {
+			c <- response.GetProblem()
 		}
 	}()
 	return c

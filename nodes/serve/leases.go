@@ -62,7 +62,7 @@ func checkLease(f *lockstepv1.ClientFrame) string {
 	return ""
 }
 
-// awaits holds the AwaitLease requests, which long-poll for the end of a lease's wait. Their answers are only hints, so losing
+// awaits holds the AwaitLease requests, which long-poll for the end of a lease's wait. Their responses are only hints, so losing
 // one is safe.
 type awaits struct {
 	mu sync.Mutex
@@ -80,7 +80,7 @@ func awaitLease(q *request) {
 	q.frame = nil // free the frame: its memory is no longer charged
 	q.server.replica.Read(func(e *engine.Engine) {
 		if id, waits := e.WaitingLease(hash); !waits {
-			q.reply(protoconv.Answer(&engine.Done{}))
+			q.reply(protoconv.Response(&engine.Done{}))
 		} else if err := q.server.awaits.add(id, q); err != nil {
 			q.fail(exhausted(err))
 		}
@@ -103,7 +103,7 @@ func (a *awaits) add(id engine.SessionID, q *request) error {
 	a.of[id] = append(a.of[id], await{q, q.server.clocks.Mono.AfterFunc(awaitTimeout, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.answer(id, q)
+		a.respond(id, q)
 	})})
 	return nil
 }
@@ -113,20 +113,20 @@ func (a *awaits) applied(events []engine.Event) {
 	defer a.mu.Unlock()
 	for i := 0; i < len(events) && len(a.of) > 0; i++ {
 		if ev := &events[i]; ev.Kind == engine.EventGranted || ev.Kind == engine.EventWaitEnded {
-			a.answer(ev.Session, nil)
+			a.respond(ev.Session, nil)
 		}
 	}
 }
 
-// answer answers the requests that wait for a lease. If only is not nil, it answers no other one.
-func (a *awaits) answer(id engine.SessionID, only *request) {
+// respond answers the requests that wait for a lease. If only is not nil, it answers no other one.
+func (a *awaits) respond(id engine.SessionID, only *request) {
 	rest := slices.DeleteFunc(a.of[id], func(w await) bool {
 		if only != nil && w.request != only {
 			return false
 		}
 		w.timer.Stop()
 		w.conn.account.Add(fairshare.Reads, -1)
-		w.reply(protoconv.Answer(&engine.Done{}))
+		w.reply(protoconv.Response(&engine.Done{}))
 		return true
 	})
 	if len(rest) == 0 {

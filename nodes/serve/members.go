@@ -14,7 +14,7 @@ func changeMember(q *request) {
 	q.runAsync(func() {
 		change := q.frame.GetChangeMember()
 		made, err := q.server.members.ChangeMember(change)
-		if made { // otherwise the request was repeated, or refused
+		if made { // otherwise the request was repeated, or rejected
 			what := formatChange(change)
 			if errors.Is(err, raftwire.ErrUnknownOutcome) {
 				what += ", which may not have taken effect"

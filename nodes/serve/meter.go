@@ -5,17 +5,17 @@ import "time"
 // Meter counts requests at the node to which their client is connected. Its methods must return quickly, and may be called from
 // any goroutine.
 type Meter interface {
-	// Request counts a request that has ended. took is the time until its answer, or Untimed.
+	// Request counts a request that has ended. took is the time until its response, or Untimed.
 	Request(protocol Protocol, outcome Outcome, took time.Duration)
-	// LoginFailed counts credentials that a gateway has refused.
+	// LoginFailed counts credentials that a gateway has rejected.
 	LoginFailed(protocol Protocol)
 	// RedisError counts an error reply of the Redis port. reason is one of a fixed set of words.
 	RedisError(reason string)
-	// AttemptRefused counts a request that found a lock taken and did not wait. Unlike the others, the leader calls it.
-	AttemptRefused(path string)
+	// AttemptRejected counts a request that found a lock taken and did not wait. Unlike the others, the leader calls it.
+	AttemptRejected(path string)
 }
 
-// Untimed stands for the duration of a request that lasts by design, such as a wait for a lock, or that got no answer.
+// Untimed stands for the duration of a request that lasts by design, such as a wait for a lock, or that got no response.
 const Untimed time.Duration = -1
 
 // Protocol is the way by which a request has arrived.
@@ -41,17 +41,17 @@ type Outcome uint8
 const (
 	// OutcomeOK means that the request was executed, or queued.
 	OutcomeOK Outcome = iota
-	// OutcomeRefused is an ordinary no, such as for a lock that is held.
-	OutcomeRefused
+	// OutcomeRejected is an ordinary no, such as for a lock that is held.
+	OutcomeRejected
 	// OutcomeInvalid means that the request is malformed or not supported.
 	OutcomeInvalid
-	// OutcomeDenied means that the client lacks credentials or rights.
+	// OutcomeDenied means that the client lacks credentials or permissions.
 	OutcomeDenied
 	// OutcomeLimited means that a quota or a limit is used up.
 	OutcomeLimited
 	// OutcomeFailed means that the service could not decide the request, usually for lack of a leader.
 	OutcomeFailed
-	// OutcomeCancelled means that the client left before the answer.
+	// OutcomeCancelled means that the client left before the response.
 	OutcomeCancelled
 	// Outcomes is the number of outcomes.
 	Outcomes
@@ -59,5 +59,5 @@ const (
 
 // String returns the outcome's name in lower case.
 func (o Outcome) String() string {
-	return [Outcomes]string{"ok", "refused", "invalid", "denied", "limited", "failed", "cancelled"}[o]
+	return [Outcomes]string{"ok", "rejected", "invalid", "denied", "limited", "failed", "cancelled"}[o]
 }

@@ -19,9 +19,9 @@ const (
 )
 
 // The numbers of fields in NodeFrame.
-const fieldID, fieldProblem, fieldRefusal = 1, 2, 3
+const fieldID, fieldProblem, fieldRejection = 1, 2, 3
 
-// meteredSink matches the answers on a client's stream with their requests, whether this node or the leader has written them.
+// meteredSink matches the responses on a client's stream with their requests, whether this node or the leader has written them.
 type meteredSink struct {
 	sink
 	server *Server
@@ -48,7 +48,7 @@ func (m *meteredSink) begin(f *lockstepv1.ClientFrame, now time.Time) {
 	m.grown = m.grown || len(m.arrived) > smallMetered
 }
 
-func (m *meteredSink) answered(id uint64, outcome Outcome) {
+func (m *meteredSink) responded(id uint64, outcome Outcome) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	arrived, found := m.arrived[id]
@@ -62,7 +62,7 @@ func (m *meteredSink) answered(id uint64, outcome Outcome) {
 	m.server.meter.Request(ProtocolNative, outcome, m.server.clocks.Mono.Since(arrived))
 }
 
-// abandon counts the requests that will get no answer. m may be nil.
+// abandon counts the requests that will get no response. m may be nil.
 func (m *meteredSink) abandon(outcome Outcome) {
 	if m == nil {
 		return
@@ -77,13 +77,13 @@ func (m *meteredSink) abandon(outcome Outcome) {
 
 func (m *meteredSink) TryEnqueueMessage(frame proto.Message) error {
 	if f, is := frame.(*lockstepv1.NodeFrame); is {
-		m.answered(f.GetId(), outcomeOf(f))
+		m.responded(f.GetId(), outcomeOf(f))
 	}
 	return m.sink.TryEnqueueMessage(frame)
 }
 
 func (m *meteredSink) TryEnqueue(payload []byte) error {
-	m.answered(peekAnswer(payload))
+	m.responded(peekResponse(payload))
 	return m.sink.TryEnqueue(payload)
 }
 
@@ -92,8 +92,8 @@ func (m *meteredSink) end(why error) {
 	m.sink.end(why)
 }
 
-// peekAnswer returns the ID and the outcome of an encoded NodeFrame. It decodes only problems and refusals.
-func peekAnswer(payload []byte) (id uint64, outcome Outcome) {
+// peekResponse returns the ID and the outcome of an encoded NodeFrame. It decodes only problems and rejections.
+func peekResponse(payload []byte) (id uint64, outcome Outcome) {
 	for rest := payload; len(rest) > 0; {
 		field, kind, length := protowire.ConsumeField(rest)
 		switch {
@@ -102,7 +102,7 @@ func peekAnswer(payload []byte) (id uint64, outcome Outcome) {
 		case field == fieldID && kind == protowire.VarintType:
 			_, _, tag := protowire.ConsumeTag(rest)
 			id, _ = protowire.ConsumeVarint(rest[tag:])
-		case field == fieldProblem, field == fieldRefusal:
+		case field == fieldProblem, field == fieldRejection:
 			f := new(lockstepv1.NodeFrame)
 			if proto.Unmarshal(payload, f) != nil {
 				return id, OutcomeFailed
@@ -118,8 +118,8 @@ func outcomeOf(f *lockstepv1.NodeFrame) Outcome {
 	switch {
 	case f.GetProblem() != nil:
 		return cmp.Or(problemOutcomes[f.GetProblem().GetCode()], OutcomeFailed)
-	case f.GetRefusal() != nil:
-		return cmp.Or(refusalOutcomes[f.GetRefusal().GetReason()], OutcomeRefused)
+	case f.GetRejection() != nil:
+		return cmp.Or(rejectionOutcomes[f.GetRejection().GetReason()], OutcomeRejected)
 	default:
 		return OutcomeOK
 	}
@@ -130,13 +130,13 @@ var problemOutcomes = map[lockstepv1.Code]Outcome{
 	lockstepv1.Code_CODE_NOT_PERMITTED:      OutcomeDenied,
 	lockstepv1.Code_CODE_NOT_BOUND:          OutcomeDenied,
 	lockstepv1.Code_CODE_RESOURCE_EXHAUSTED: OutcomeLimited,
-	lockstepv1.Code_CODE_MEMBERSHIP:         OutcomeRefused,
+	lockstepv1.Code_CODE_MEMBERSHIP:         OutcomeRejected,
 }
 
-var refusalOutcomes = map[lockstepv1.Reason]Outcome{
+var rejectionOutcomes = map[lockstepv1.Reason]Outcome{
 	lockstepv1.Reason_REASON_INVALID:            OutcomeInvalid,
 	lockstepv1.Reason_REASON_FORBIDDEN:          OutcomeDenied,
-	lockstepv1.Reason_REASON_NOT_YOURS:          OutcomeDenied,
+	lockstepv1.Reason_REASON_WRONG_CREDENTIAL:   OutcomeDenied,
 	lockstepv1.Reason_REASON_QUOTA:              OutcomeLimited,
 	lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED: OutcomeLimited,
 }

@@ -10,8 +10,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-func FuzzPeekAnswerAgreesWithDecoding(f *testing.F) {
-	for _, text := range []string{"id: 300 granted {}", "id: 1 problem {code: CODE_INVALID}", "id: 2 refusal {}", "session_events {}"} {
+func FuzzPeekResponseAgreesWithDecoding(f *testing.F) {
+	for _, text := range []string{"id: 300 granted {}", "id: 1 problem {code: CODE_INVALID}", "id: 2 rejection {}", "session_events {}"} {
 		frame := new(lockstepv1.NodeFrame)
 		require.NoError(f, prototext.Unmarshal([]byte(text), frame))
 		payload, err := proto.Marshal(frame)
@@ -19,7 +19,7 @@ func FuzzPeekAnswerAgreesWithDecoding(f *testing.F) {
 		f.Add(payload)
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		id, outcome := peekAnswer(payload)
+		id, outcome := peekResponse(payload)
 		if frame := new(lockstepv1.NodeFrame); proto.Unmarshal(payload, frame) == nil {
 			require.Equal(t, frame.GetId(), id)
 			require.Equal(t, outcomeOf(frame), outcome)

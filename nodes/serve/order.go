@@ -76,7 +76,7 @@ func (c *Caller) awaitSpace(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// expect registers the request, so that the answer that is pushed in log order carries its ID.
+// expect registers the request, so that the response that is pushed in log order carries its ID.
 func (q *request) expect() {
 	header := engine.RequestOf(q.command)
 	if header == nil {
@@ -89,7 +89,8 @@ func (q *request) expect() {
 	}
 }
 
-// claimReply reports whether the request still needs a reply, which must then be sent. It needs none if its answer was pushed in log order.
+// claimReply reports whether the request still needs a reply, which must then be sent. It needs none
+// if its response was pushed in log order.
 func (q *request) claimReply() bool {
 	if !q.expected {
 		return true
@@ -109,14 +110,14 @@ func (c *Caller) take(key requestKey, only *request) *request {
 	return q
 }
 
-// answer sends the result of a request of a session that the caller has bound, whoever sent that request. An earlier
+// respond sends the result of a request of a session that the caller has bound, whoever sent that request. An earlier
 // connection of the client may have sent it.
-func (c *Caller) answer(header *engine.Request, result engine.Result) {
-	f := c.answerFrame(header.Session, header.Sequence, result)
+func (c *Caller) respond(header *engine.Request, result engine.Result) {
+	f := c.responseFrame(header.Session, header.Sequence, result)
 	if q := c.take(keyOf(header), nil); q != nil {
 		f.Id = q.id
-		if refused, is := result.(*engine.Refused); is {
-			q.noteIfForbidden(refused)
+		if rejected, is := result.(*engine.Rejected); is {
+			q.noteIfForbidden(rejected)
 		}
 	} else {
 		probe.Reached(probe.ServeAnsweredUnasked)
@@ -124,13 +125,13 @@ func (c *Caller) answer(header *engine.Request, result engine.Result) {
 	c.sendInOrder(f)
 }
 
-// answerFrame returns the frame for a result, without an ID, and without what the principal may not read.
-func (c *Caller) answerFrame(session engine.SessionID, sequence uint64, result engine.Result) *lockstepv1.NodeFrame {
+// responseFrame returns the frame for a result, without an ID, and without what the principal may not read.
+func (c *Caller) responseFrame(session engine.SessionID, sequence uint64, result engine.Result) *lockstepv1.NodeFrame {
 	var f *lockstepv1.NodeFrame
-	if refused, is := result.(*engine.Refused); is {
-		f = c.refusalFrame(refused)
+	if rejected, is := result.(*engine.Rejected); is {
+		f = c.rejectionFrame(rejected)
 	} else {
-		f = protoconv.Answer(result)
+		f = protoconv.Response(result)
 	}
 	f.Session, f.Sequence = uint64(session), sequence
 	return f

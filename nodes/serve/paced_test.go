@@ -50,8 +50,8 @@ func TestLargeAnswersAreNotMadeInARow(t *testing.T) {
 				o := stream(t.Context())
 				defer o.out.end(io.ErrClosedPipe)
 				counted, _ := o.waitForShare()
-				o.row = &row{answer: func(*request) { <-mono.After(50 * time.Millisecond) }}
-				o.answerLarge(counted)
+				o.row = &row{response: func(*request) { <-mono.After(50 * time.Millisecond) }}
+				o.respondLarge(counted)
 			})
 		}
 		all.Wait()
@@ -89,7 +89,7 @@ func TestLargeReadsThatFailWaitButCostNothing(t *testing.T) {
 		read := func() (waited time.Duration) {
 			q, began := stream(t.Context()), mono.Now()
 			q.server.raft, q.server.cluster, q.server.tracker = &electing{}, member{}, new(leadership.Tracker)
-			q.row = &row{cost: large, consistency: rightsKnown} // this node does not know them
+			q.row = &row{cost: large, consistency: permissionsKnown} // this node does not know them
 			q.read()
 			return mono.Since(began)
 		}

@@ -27,21 +27,21 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	c := server.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.out.end(io.ErrClosedPipe)
 	frames := transport.NewFrameReader(in, transport.MaxFrame)
-	refused := func(id uint64) {
+	rejected := func(id uint64) {
 		t.Helper()
-		answer := new(lockstepv1.NodeFrame)
-		require.NoError(t, transport.ReadMessage(frames, answer))
-		assert.Equal(t, id, answer.GetId())
-		assert.Equal(t, lockstepv1.Code_CODE_INVALID, answer.GetProblem().GetCode())
-		assert.Contains(t, answer.GetProblem().GetDetail(), "n1 cannot answer this request because of a bug")
+		response := new(lockstepv1.NodeFrame)
+		require.NoError(t, transport.ReadMessage(frames, response))
+		assert.Equal(t, id, response.GetId())
+		assert.Equal(t, lockstepv1.Code_CODE_INVALID, response.GetProblem().GetCode())
+		assert.Contains(t, response.GetProblem().GetDetail(), "n1 cannot answer this request because of a bug")
 		assert.Equal(t, id, server.Bugs())
 		assert.Len(t, reported, int(id), "other tests and the simulator learn of panics in this way")
 	}
-	buggy := &row{check: func(*lockstepv1.ClientFrame) string { panic("a bug") }, answer: func(*request) { panic("a bug") }}
+	buggy := &row{check: func(*lockstepv1.ClientFrame) string { panic("a bug") }, response: func(*request) { panic("a bug") }}
 	assert.False(t, (&request{Caller: c, id: 1, row: buggy}).precheck())
-	refused(1)
+	rejected(1)
 	for id := uint64(2); id < 4; id++ {
-		(&request{Caller: c, id: id, row: buggy}).answerLarge(0)
-		refused(id)
+		(&request{Caller: c, id: id, row: buggy}).respondLarge(0)
+		rejected(id)
 	}
 }

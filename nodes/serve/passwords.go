@@ -24,9 +24,9 @@ const (
 
 	wrongPassword = "the password is wrong, revoked, or belongs to another user: ask an operator for one (`lockstep passwords issue`)"
 	// unchecked names no node, because its reader is not authenticated.
-	unchecked = "this node cannot check passwords and rights, because it cannot reach a leader: the cluster has no quorum, is electing " +
+	unchecked = "this node cannot check passwords and permissions, because it cannot reach a leader: the cluster has no quorum, is electing " +
 		"a leader, or is cut off from this node; try again, or use another node; with a client certificate, `lockstep status` and " +
-		"`lockstep page` show which nodes are missing"
+		"`lockstep ui` show which nodes are missing"
 )
 
 // Authenticate returns the peer that a password identifies. See nodes.Node.Authenticate for the contract.

@@ -11,7 +11,7 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// pushes sends each session its events and the answers to its requests, in log order. They go to the caller that bound the
+// pushes sends each session its events and the responses to its requests, in log order. They go to the caller that bound the
 // session last. docs/protocol.md says what clients conclude from that order.
 type pushes struct {
 	mu        sync.Mutex
@@ -82,7 +82,7 @@ func (p *pushes) forget(id engine.SessionID) {
 	}
 }
 
-// applied sends the events and answers of an entry to the sessions bound here. An answer follows the events of its own
+// applied sends the events and answers of an entry to the sessions bound here. A response follows the events of its own
 // command, and precedes those of the next one.
 func (p *pushes) applied(a *replica.Applied) {
 	p.mu.Lock()
@@ -97,14 +97,14 @@ func (p *pushes) applied(a *replica.Applied) {
 			continue
 		}
 		for ; len(events) > 0 && events[0].Command <= number; events = events[1:] {
-			// If a wait ends in the command that began it, the answer says how.
+			// If a wait ends in the command that began it, the response says how.
 			if ev := &events[0]; ev.Command != number || ev.Session != header.Session || ev.Sequence != header.Sequence {
 				p.collect(ev)
 			}
 		}
 		if r := p.receivers[header.Session]; r != nil {
 			r.flush()
-			r.answer(header, a.Outcome.Results[i])
+			r.respond(header, a.Outcome.Results[i])
 		}
 	}
 	for i := range events {

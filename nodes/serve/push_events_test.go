@@ -12,7 +12,7 @@ import (
 
 func TestEveryEventIsSentOrToldOtherwise(t *testing.T) {
 	unsent := slices.Concat(
-		[]engine.EventKind{ // the answer to the session's request reports these
+		[]engine.EventKind{ // the response to the session's request reports these
 			engine.EventSessionOpened, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventValueSet,
 			engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet, engine.EventRoutesSet, engine.EventExtended,
 		},

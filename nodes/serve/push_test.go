@@ -175,10 +175,10 @@ func TestStatesWaitForSpace(t *testing.T) {
 		defer in.Close()
 		p.clocks.Mono.AfterFunc(time.Second, func() { _, _ = io.Copy(io.Discard, in) })
 		var errs []error
-		state := &row{answer: func(*request) { errs = append(errs, c.out.TryEnqueue(make([]byte, maxUnsentBytes))) }}
+		state := &row{response: func(*request) { errs = append(errs, c.out.TryEnqueue(make([]byte, maxUnsentBytes))) }}
 		for range 3 {
 			q := &request{Caller: c, ctx: t.Context(), row: state}
-			q.answerState(bySession, 0)
+			q.respondWithState(bySession, 0)
 		}
 		require.Equal(t, []error{nil, nil, nil}, errs)
 	})

@@ -26,7 +26,7 @@ type quotaBucket struct {
 
 const (
 	// requestsPerSecond is the default quota once the cluster has access rules. It does not apply to operators. Without it, a client
-	// with few rights could slow down all others.
+	// with few permissions could slow down all others.
 	requestsPerSecond = 1000
 	// bytesPerRequest is how many bytes of a frame count as one more request.
 	bytesPerRequest = 1024

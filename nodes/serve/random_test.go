@@ -74,7 +74,7 @@ func requestsAtEngine(t *testing.T, seed uint64) {
 			all[i].Notice(uint64(a.Grant.Token))
 		case *engine.Keys:
 			all[i].Notice(uint64(a.Keys[0].Token))
-		case *engine.Refused:
+		case *engine.Rejected:
 			if all[i].Ended(lockstepv1.Reason(a.Reason)) {
 				open(i)
 			}

@@ -26,7 +26,7 @@ func (q *request) runAsync(work func()) {
 	if err != nil {
 		<-q.reads
 		q.fail(exhausted(err))
-		q.pause = pauseAfterRefusal
+		q.pause = pauseAfterRejection
 		return
 	}
 	account.Add(fairshare.Reads, 1)
@@ -94,31 +94,31 @@ func (q *request) read() {
 		q.conn.account.SettleWork(0, counted, q.server.clocks.Mono.Now())
 		q.fail(problem)
 	case isSearch(q.frame):
-		q.answerSearch(counted)
+		q.respondToSearch(counted)
 	case q.row.cost == bySession:
-		q.answerState(class, counted)
+		q.respondWithState(class, counted)
 	case class == large:
-		q.answerLarge(counted)
+		q.respondLarge(counted)
 	case class == bySearchTime:
-		q.answerRead()
+		q.respondToRead()
 		q.conn.account.SettleWork(q.searched, counted, q.server.clocks.Mono.Now())
 	default:
-		q.answerRead()
+		q.respondToRead()
 	}
 }
 
-// answerState answers with a session's state when the caller's earlier states have made room. A client asks for all of them after
+// respondWithState answers with a session's state when the caller's earlier states have made room. A client asks for all of them after
 // each reconnection, and they need not fit together. The wait comes before that for a slot, which others need.
-func (q *request) answerState(class cost, counted time.Duration) {
+func (q *request) respondWithState(class cost, counted time.Duration) {
 	q.order.stateLock <- struct{}{}
 	defer func() { <-q.order.stateLock }()
 	if q.inbox == nil {
 		q.awaitSpace(q.ctx, writeTimeout)
 	}
 	if class == large {
-		q.answerLarge(counted)
+		q.respondLarge(counted)
 	} else {
-		q.answerRead()
+		q.respondToRead()
 	}
 }
 
@@ -130,11 +130,11 @@ func (q *request) cost() cost {
 	return q.row.cost
 }
 
-// sessionSize counts the grants and waiters in the state of a session, and the further grants in its answers.
+// sessionSize counts the grants and waiters in the state of a session, and the further grants in its responses.
 func sessionSize(view *engine.View, session engine.SessionID) int {
 	info, _ := view.Session(session)
 	rows := int(info.Grants + info.Waiters)
-	for _, result := range view.SessionAnswers(session) {
+	for _, result := range view.SessionResponses(session) {
 		switch r := result.(type) {
 		case *engine.Granted:
 			rows += len(r.And)
@@ -158,7 +158,7 @@ func (q *request) awaitFresh() (problem *lockstepv1.Problem) {
 	case q.row.consistency == statusCollected:
 		s.collectStatus()
 		return nil
-	case q.row.consistency == rightsKnown:
+	case q.row.consistency == permissionsKnown:
 		return s.checkACLKnown()
 	}
 	return q.linearizable()
@@ -176,8 +176,8 @@ func (q *request) linearizable() *lockstepv1.Problem {
 	return nil
 }
 
-// answerRead answers from the state that this node has now, if the principal may read the request's path in it.
-func (q *request) answerRead() {
+// respondToRead answers from the state that this node has now, if the principal may read the request's path in it.
+func (q *request) respondToRead() {
 	defer q.recoverPanic()
 	if q.group != nil {
 		q.server.searchGroups.seal(q.group)
@@ -188,19 +188,19 @@ func (q *request) answerRead() {
 	if q.endIfRevoked() { // the node may have caught up for this read
 		return
 	}
-	if refused := q.checkReadAccess(); refused != nil {
-		q.refuse(refused)
+	if rejected := q.checkReadAccess(); rejected != nil {
+		q.reject(rejected)
 		return
 	}
-	if refused := q.checkReadRoutes(); refused != nil {
-		q.refuse(refused)
+	if rejected := q.checkReadRoutes(); rejected != nil {
+		q.reject(rejected)
 		return
 	}
 	if q.shared != nil {
 		q.reply(&lockstepv1.NodeFrame{Body: q.shared.GetBody()})
 		return
 	}
-	q.row.answer(q)
+	q.row.response(q)
 }
 
 // remaining returns a grant's remaining TTL in nanoseconds, by the leader's log clock. It returns 0 if
@@ -212,7 +212,7 @@ func remaining(until, now engine.LogTime) int64 {
 	return max(int64(until-now), 1)
 }
 
-// sessionState answers from a view, because a session may hold 100,000 locks. The answer is sent at that view's position among the
+// sessionState answers from a view, because a session may hold 100,000 locks. The response is sent at that view's position among the
 // session's events. The node applies further entries while it is prepared and encoded.
 func sessionState(q *request) {
 	var view *engine.View
@@ -224,12 +224,12 @@ func sessionState(q *request) {
 	q.reply(q.stateIn(view))
 }
 
-// stateIn returns the frame with the state of the request's session, or with a refusal.
+// stateIn returns the frame with the state of the request's session, or with a rejection.
 func (q *request) stateIn(view *engine.View) *lockstepv1.NodeFrame {
 	now, session := q.leadership.Now(), q.session
 	info, found := view.Session(session)
 	if !found {
-		return protoconv.Answer(&engine.Refused{
+		return protoconv.Response(&engine.Rejected{
 			Reason: engine.ReasonSessionUnknown, Detail: "the session has expired or ended and is gone; open a new one",
 		})
 	}
@@ -243,26 +243,26 @@ func (q *request) stateIn(view *engine.View) *lockstepv1.NodeFrame {
 	for _, w := range view.SessionEnded(session) {
 		state.Ended = append(state.Ended, protoconv.WaitOutcome(&w))
 	}
-	for sequence, result := range view.SessionAnswers(session) {
-		state.Answers = append(state.Answers, q.answerFrame(session, sequence, result))
+	for sequence, result := range view.SessionResponses(session) {
+		state.Responses = append(state.Responses, q.responseFrame(session, sequence, result))
 	}
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: state}}
 }
 
 func validate(q *request) {
-	v, answer := q.frame.GetValidate(), &lockstepv1.Validated{}
+	v, response := q.frame.GetValidate(), &lockstepv1.Validated{}
 	q.server.replica.Read(func(e *engine.Engine) {
 		now := q.leadership.Now()
-		answer.Position = protoconv.Position(after(e.Index()))
+		response.Position = protoconv.Position(after(e.Index()))
 		g, ok := e.FindGrant(q.path, q.session, engine.OwnerID(v.GetOwner()))
 		if !ok || !e.HadToken(&g, engine.Token(v.GetToken())) { // the client may not have heard of a conversion yet
 			return
 		}
-		answer.Held, answer.Grant = true, protoconv.Grant(&g)
-		answer.HoldRemainingNs = remaining(g.Until, now)
+		response.Held, response.Grant = true, protoconv.Grant(&g)
+		response.HoldRemainingNs = remaining(g.Until, now)
 	})
-	if !answer.GetHeld() && !v.GetForHold() {
+	if !response.GetHeld() && !v.GetForHold() {
 		q.server.failedValidations.Add(1)
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: answer}})
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: response}})
 }

@@ -57,7 +57,7 @@ func TestRelayEndsOnlyWhenAnotherNodeLeads(t *testing.T) {
 }
 
 // A relayed stream cannot wait for room, and its client must learn that it has to repeat the heartbeat.
-func TestRelayedHeartbeatWithoutRoomIsRefused(t *testing.T) {
+func TestRelayedHeartbeatWithoutRoomIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent bytes.Buffer
 		s, account := &Server{raft: &electing{}, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
@@ -70,8 +70,8 @@ func TestRelayedHeartbeatWithoutRoomIsRefused(t *testing.T) {
 			SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: []*lockstepv1.Heartbeat{{Session: 1}}},
 		}}))
 		synctest.Wait()
-		answer := new(lockstepv1.NodeFrame)
-		require.NoError(t, transport.ReadMessage(transport.NewFrameReader(&sent, transport.MaxFrame), answer))
-		assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, answer.GetProblem().GetCode())
+		response := new(lockstepv1.NodeFrame)
+		require.NoError(t, transport.ReadMessage(transport.NewFrameReader(&sent, transport.MaxFrame), response))
+		assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, response.GetProblem().GetCode())
 	})
 }

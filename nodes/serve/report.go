@@ -18,10 +18,10 @@ func (c *Caller) Report(w io.Writer, abort func()) error {
 	return c.download(abort, func() error { return c.server.sendReport(w, &c.inbox.peer) })
 }
 
-// sendReport writes the bug report for an operator. Without a quorum, the last rights that this node knows apply, as for a stale read.
+// sendReport writes the bug report for an operator. Without a quorum, the last permissions that this node knows apply, as for a stale read.
 func (s *Server) sendReport(w io.Writer, client *transport.Peer) error {
 	s.prove()
-	if since, _ := s.fresh.last(); since.mono.IsZero() { // its snapshot may be older than all rights, and make everybody an operator
+	if since, _ := s.fresh.last(); since.mono.IsZero() { // its snapshot may be older than all permissions, and make everybody an operator
 		return &ProblemError{s.noLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf(
 			"%s has not caught up since it started, so it cannot tell who is an operator: "+
 				"collect its log and metrics instead", s.id.Node))}
@@ -46,7 +46,7 @@ func (s *Server) sendReport(w io.Writer, client *transport.Peer) error {
 	return s.report(w)
 }
 
-// WaitGraph returns who waits for whom in this node's state, for its report. It ignores rights, and needs no quorum.
+// WaitGraph returns who waits for whom in this node's state, for its report. It ignores permissions, and needs no quorum.
 func (s *Server) WaitGraph() *lockstepv1.WaitGraph {
 	view := s.replica.View().Unfiltered()
 	query := engine.WaitQuery{Prefix: "/", Limit: maxTrees, Now: view.Time(), Step: func() {}}

@@ -13,10 +13,10 @@ import (
 	"lockstep/transport"
 )
 
-// request is one request of a caller, from its arrival to its answer.
+// request is one request of a caller, from its arrival to its response.
 type request struct {
 	*Caller
-	// ctx ends when the caller no longer needs the answer.
+	// ctx ends when the caller no longer needs the response.
 	ctx context.Context
 	id  uint64
 	row *row
@@ -29,7 +29,7 @@ type request struct {
 	session engine.SessionID
 	// path is the path that a read asks about, or "" if it names none.
 	path string
-	// stale is how old the answer may be, in nanoseconds. -1 is any age, and nil demands a linearizable answer.
+	// stale is how old the response may be, in nanoseconds. -1 is any age, and nil demands a linearizable answer.
 	stale *int64
 	// age is how old this node's state is at most, or -1 if that is unknown. It is set if stale is.
 	age time.Duration
@@ -41,10 +41,10 @@ type request struct {
 	searched time.Duration
 	// turn is set while a large request is answered.
 	turn *turn
-	// group is set in the first of several equal searches. The others get its answer as shared.
+	// group is set in the first of several equal searches. The others get its response as shared.
 	group  *searchGroup
 	shared *lockstepv1.NodeFrame
-	// expected is set if the answer may be sent in the order of the request's session; see expect.
+	// expected is set if the response may be sent in the order of the request's session; see expect.
 	expected bool
 	// polls is ChangeKeys.Polls. It is not written to the log.
 	polls bool
@@ -55,7 +55,7 @@ type request struct {
 }
 
 // submit is the common entry for streams and for Handle: it processes f as its row prescribes. It returns once the request is
-// answered or has its place among the caller's requests, and the answer goes to the caller's sink. payload is the encoding of f.
+// answered or has its place among the caller's requests, and the response goes to the caller's sink. payload is the encoding of f.
 // submit retains f unless it is a command, and never retains payload. Only one goroutine at a time may call submit.
 func (c *Caller) submit(ctx context.Context, f *lockstepv1.ClientFrame, payload []byte) {
 	q := &request{Caller: c, ctx: ctx, id: f.GetId(), row: rowOf(f), frame: f, length: len(payload)}
@@ -83,9 +83,9 @@ func (c *Caller) countRequest(now time.Time) {
 func (q *request) precheck() (ok bool) {
 	defer q.recoverPanic()
 	violation := q.parse()
-	if refused := q.checkQuota(); refused != nil { // invalid requests count, too
-		q.fail(refused)
-		q.pause = pauseAfterRefusal
+	if rejected := q.checkQuota(); rejected != nil { // invalid requests count, too
+		q.fail(rejected)
+		q.pause = pauseAfterRejection
 		return false
 	}
 	if violation != "" {
@@ -156,7 +156,7 @@ func (q *request) parseConsistency() (violation string) {
 
 // route reports whether this node answers the request. Otherwise it relays the request to the leader.
 func (q *request) route(payload []byte) (here bool) {
-	if c := q.row.consistency; c == quorumProbed || c == statusCollected || c == rightsKnown || q.stale != nil || q.isPing() {
+	if c := q.row.consistency; c == quorumProbed || c == statusCollected || c == permissionsKnown || q.stale != nil || q.isPing() {
 		return true
 	}
 	q.leadership = q.server.tracker.Current()
@@ -189,11 +189,11 @@ func (q *request) startSpan() {
 	}
 }
 
-// authorize refuses a request that its caller may not make, or whose command is invalid in every state.
+// authorize rejects a request that its caller may not make, or whose command is invalid in every state.
 func (q *request) authorize(arrived time.Time) (ok bool) {
 	defer q.recoverPanic()
-	if refused := q.checkAccess(); refused != nil {
-		q.refuse(refused)
+	if rejected := q.checkAccess(); rejected != nil {
+		q.reject(rejected)
 		return false
 	}
 	if q.row.who == ownSession || q.command != nil && engine.RequestOf(q.command) != nil {
@@ -206,8 +206,8 @@ func (q *request) authorize(arrived time.Time) (ok bool) {
 	}
 	if q.command != nil {
 		q.frame = nil
-		if refused := engine.Check(q.command, q.server.limits); refused != nil {
-			q.refuse(refused)
+		if rejected := engine.Check(q.command, q.server.limits); rejected != nil {
+			q.reject(rejected)
 			return false
 		}
 	}
@@ -217,23 +217,23 @@ func (q *request) authorize(arrived time.Time) (ok bool) {
 // start starts to answer the request. Commands need no goroutine, so they keep their order.
 func (q *request) start() {
 	if q.row.consistency == inLog || q.row.consistency == byLeader || q.row.consistency == byLeaderAtOnce {
-		q.row.answer(q)
+		q.row.response(q)
 		return
 	}
 	q.runAsync(q.read)
 }
 
-// reply sends the answer.
-func (q *request) reply(answer *lockstepv1.NodeFrame) {
-	answer.Id = q.id
-	q.send(answer)
+// reply sends the response.
+func (q *request) reply(response *lockstepv1.NodeFrame) {
+	response.Id = q.id
+	q.send(response)
 }
 
-// refuse sends a refusal, without the details that the principal may not read. It audits forbidden attempts.
-func (q *request) refuse(refused *engine.Refused) {
-	q.span.Decided(refused)
-	q.noteIfForbidden(refused)
-	q.reply(q.refusalFrame(refused))
+// reject sends a rejection, without the details that the principal may not read. It audits forbidden attempts.
+func (q *request) reject(rejected *engine.Rejected) {
+	q.span.Decided(rejected)
+	q.noteIfForbidden(rejected)
+	q.reply(q.rejectionFrame(rejected))
 }
 
 // fail says that the request was not executed, or that its outcome is unknown.

@@ -33,20 +33,20 @@ type Retry struct {
 // It must send the same request each time, and replace a Caller that has ended. inDoubt tells it that an earlier attempt
 // may have taken effect.
 //
-// Once an answer is lost, only a success resolves the doubt, and Do returns every failure as an *InDoubtError. That includes a
-// refusal: the first attempt may have succeeded just before the principal lost a right. Any other error means that the request
-// had no effect. It is a *RefusalError, or the error of the last attempt.
+// Once a response is lost, only a success resolves the doubt, and Do returns every failure as an *InDoubtError. That includes a
+// rejection: the first attempt may have succeeded just before the principal lost a permission. Any other error means that the request
+// had no effect. It is a *RejectionError, or the error of the last attempt.
 func (r Retry) Do(ctx context.Context, attempt func(inDoubt bool) (*lockstepv1.NodeFrame, error)) (*lockstepv1.NodeFrame, error) {
 	inDoubt := false
 	for {
-		answer, err := attempt(inDoubt)
-		if refusal := answer.GetRefusal(); refusal != nil {
-			err = &RefusalError{refusal}
+		response, err := attempt(inDoubt)
+		if rejection := response.GetRejection(); rejection != nil {
+			err = &RejectionError{rejection}
 		}
 		if err == nil {
-			return answer, nil
+			return response, nil
 		}
-		if answerLost(err) && !r.ReadOnly {
+		if responseLost(err) && !r.ReadOnly {
 			inDoubt = true
 		}
 		if limit := r.Clock.Now().Add(RetryTimeout); limit.Before(r.Deadline) { // only the first failure can move the deadline
@@ -65,11 +65,11 @@ func (r Retry) Do(ctx context.Context, attempt func(inDoubt bool) (*lockstepv1.N
 // Retryable reports whether Do retries after err while there is time left.
 func (r Retry) Retryable(err error) bool {
 	code := ProblemOf(err).GetCode()
-	return answerLost(err) || code == lockstepv1.Code_CODE_NO_LEADER || slices.Contains(r.AlsoOn, code)
+	return responseLost(err) || code == lockstepv1.Code_CODE_NO_LEADER || slices.Contains(r.AlsoOn, code)
 }
 
-// answerLost reports whether a request may have taken effect although Handle returned err.
-func answerLost(err error) bool {
+// responseLost reports whether a request may have taken effect although Handle returned err.
+func responseLost(err error) bool {
 	if p := ProblemOf(err); p != nil {
 		return p.GetCode() == lockstepv1.Code_CODE_UNKNOWN_OUTCOME
 	}

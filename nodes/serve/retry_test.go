@@ -18,7 +18,7 @@ func TestRetryRemembersALostAnswer(t *testing.T) {
 	noLeader := &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER}}
 	unknown := &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_UNKNOWN_OUTCOME}}
 	busy := &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED}}
-	refused := &RefusalError{&lockstepv1.Refusal{Reason: lockstepv1.Reason_REASON_FORBIDDEN}}
+	rejected := &RejectionError{&lockstepv1.Rejection{Reason: lockstepv1.Reason_REASON_FORBIDDEN}}
 	for name, test := range map[string]struct {
 		retry Retry
 		// attempts holds the outcome of each attempt. The last one repeats.
@@ -28,15 +28,15 @@ func TestRetryRemembersALostAnswer(t *testing.T) {
 		inDoubt bool
 	}{
 		"success after an election":    {attempts: []error{noLeader, nil}},
-		"refusal after an election":    {attempts: []error{noLeader, refused, nil}, want: refused},
+		"rejection after an election":  {attempts: []error{noLeader, rejected, nil}, want: rejected},
 		"no leader":                    {attempts: []error{noLeader}, want: noLeader},
 		"problem that is not retried":  {attempts: []error{busy, nil}, want: busy},
 		"problem that is also retried": {retry: Retry{AlsoOn: []lockstepv1.Code{busy.Problem.GetCode()}}, attempts: []error{busy, nil}},
 		"lost, then success":           {attempts: []error{ErrEnded, nil}, inDoubt: true},
-		"lost, then refused":           {attempts: []error{unknown, noLeader, refused}, want: &InDoubtError{refused}, inDoubt: true},
+		"lost, then rejected":          {attempts: []error{unknown, noLeader, rejected}, want: &InDoubtError{rejected}, inDoubt: true},
 		"lost, then no leader":         {attempts: []error{context.Canceled, noLeader}, want: &InDoubtError{noLeader}, inDoubt: true},
 		"lost, then another error":     {attempts: []error{ErrEnded, io.EOF}, want: &InDoubtError{io.EOF}, inDoubt: true},
-		"lost read, then refused":      {retry: Retry{ReadOnly: true}, attempts: []error{ErrEnded, refused}, want: refused},
+		"lost read, then rejected":     {retry: Retry{ReadOnly: true}, attempts: []error{ErrEnded, rejected}, want: rejected},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := test.retry
@@ -46,8 +46,8 @@ func TestRetryRemembersALostAnswer(t *testing.T) {
 			_, err := r.Do(t.Context(), func(inDoubt bool) (*lockstepv1.NodeFrame, error) {
 				err := test.attempts[min(len(told), len(test.attempts)-1)]
 				told = append(told, inDoubt)
-				if errors.Is(err, refused) {
-					return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Refusal{Refusal: refused.Refusal}}, nil
+				if errors.Is(err, rejected) {
+					return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Rejection{Rejection: rejected.Rejection}}, nil
 				}
 				return nil, err
 			})

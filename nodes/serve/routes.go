@@ -22,26 +22,26 @@ func (s *Server) federation() string {
 	return s.id.Federation
 }
 
-// refusalFrame returns a refusal without what the caller may not read, and with the addresses of a cluster that it names.
-func (c *Caller) refusalFrame(refused *engine.Refused) *lockstepv1.NodeFrame {
-	frame := protoconv.Answer(c.redact(refused))
+// rejectionFrame returns a rejection without what the caller may not read, and with the addresses of a cluster that it names.
+func (c *Caller) rejectionFrame(rejected *engine.Rejected) *lockstepv1.NodeFrame {
+	frame := protoconv.Response(c.redact(rejected))
 	table := c.server.Routes()
-	frame.GetRefusal().Federated = table != nil
-	if refused.Reason == engine.ReasonMoved && table != nil {
-		owner, _ := table.Clusters.Find(refused.Cluster)
-		frame.GetRefusal().Addresses = owner.Addresses
-		frame.GetRefusal().Detail += " (" + strings.Join(owner.Addresses, ", ") + ")"
+	frame.GetRejection().Federated = table != nil
+	if rejected.Reason == engine.ReasonMoved && table != nil {
+		owner, _ := table.Clusters.Find(rejected.Cluster)
+		frame.GetRejection().Addresses = owner.Addresses
+		frame.GetRejection().Detail += " (" + strings.Join(owner.Addresses, ", ") + ")"
 	}
 	return frame
 }
 
-// checkReadRoutes refuses a read of locks that this cluster does not serve, and otherwise returns nil. Every cluster has all rules,
+// checkReadRoutes rejects a read of locks that this cluster does not serve, and otherwise returns nil. Every cluster has all rules,
 // and its own part of the history.
-func (q *request) checkReadRoutes() *engine.Refused {
+func (q *request) checkReadRoutes() *engine.Rejected {
 	if q.view == nil || q.path == "" || q.frame.GetListRules() != nil {
 		return nil
 	}
-	return q.view.RefuseRead(q.path)
+	return q.view.RejectRead(q.path)
 }
 
 func getRoutes(q *request) {
@@ -61,7 +61,7 @@ func getRange(q *request) {
 	m, view := q.frame.GetGetRange(), q.server.replica.View()
 	r, table := protoconv.FromRange(m.GetRange()), view.Routes()
 	if table == nil {
-		q.refuse(&engine.Refused{Reason: engine.ReasonRoutes, Detail: "the cluster belongs to no federation: begin with `lockstep routes init`"})
+		q.reject(&engine.Rejected{Reason: engine.ReasonRoutes, Detail: "the cluster belongs to no federation: begin with `lockstep routes init`"})
 		return
 	}
 	var out *lockstepv1.RangeState
@@ -91,12 +91,12 @@ func pageOfValues(view *engine.View, r routes.Range, after string) *lockstepv1.R
 	return out
 }
 
-// giveRange proposes a GiveRange if its range is idle, and has the values that the target has.
-func giveRange(q *request) {
+// transferRange proposes a TransferRange if its range is idle, and has the values that the target has.
+func transferRange(q *request) {
 	q.runAsync(func() {
 		defer q.recoverPanic()
-		if refused := q.server.replica.View().RefuseGive(q.command.(*engine.GiveRange)); refused != nil {
-			q.refuse(refused)
+		if rejected := q.server.replica.View().RejectGive(q.command.(*engine.TransferRange)); rejected != nil {
+			q.reject(rejected)
 			return
 		}
 		_ = q.propose()

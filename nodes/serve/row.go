@@ -9,68 +9,69 @@ import (
 // row says how a node handles one kind of request. who, fresh, cost and answer are required.
 type row struct {
 	who access
-	// path names the field with the path that a read asks about. The node checks that path, and the rights at it. The
-	// paths of a command are in the command: the engine checks them, and the rights that hold at its place in the log.
+	// path names the field with the path that a read asks about. The node checks that path, and the permissions at it. The
+	// paths of a command are in the command: the engine checks them, and the permissions that hold at its place in the log.
 	path        protoreflect.Name
 	consistency consistency
 	cost        cost
 	// check validates the remaining fields, independently of any state. It returns why they are invalid, or "". It is nil if there
 	// are no such fields, or if engine.Check covers them.
 	check func(*lockstepv1.ClientFrame) string
-	// answer replies once, now or later. The node calls it when the other columns are satisfied.
-	answer func(*request)
+	// response replies once, now or later. The node calls it when the other columns are satisfied.
+	response func(*request)
 }
 
 // access says who may send a request. A command with a header also needs its session bound on the connection.
 type access uint8
 
 const (
-	// anybody needs no right. The answer has only what the principal may read.
+	// anybody needs no permission. The response has only what the principal may read.
 	anybody access = iota + 1
-	// anyRight needs a right at some path.
-	anyRight
+	// anyPermission needs a permission at some path.
+	anyPermission
 	// knowsSecret needs the secret of a session or a lease, which is part of the request.
 	knowsSecret
-	// secretAndRight is like knowsSecret. It also needs a right at some path, unless the secret is one that the principal still uses.
-	secretAndRight
+	// secretAndPermission is like knowsSecret. It also needs a permission at some path, unless the secret
+	// is one that the principal still uses.
+	secretAndPermission
 	// ownSession needs the request's session bound on the connection.
 	ownSession
-	// eachSession is ownSession for several sessions. The answer says which of them are not bound.
+	// eachSession is ownSession for several sessions. The response says which of them are not bound.
 	eachSession
 	// affectsOthers is checked by the engine. Until access rules exist, it is restricted to operators.
 	affectsOthers
 	// operatorsOnly is for operators.
 	operatorsOnly
-	// readsBelow needs the right to read something at or below the path, which is a prefix.
+	// readsBelow needs the permission to read something at or below the path, which is a prefix.
 	readsBelow
-	// readsLock needs the right to read the lock at the path.
+	// readsLock needs the permission to read the lock at the path.
 	readsLock
-	// readsHistory needs the right to read everything at and below the path, which is a prefix.
+	// readsHistory needs the permission to read everything at and below the path, which is a prefix.
 	readsHistory
 )
 
-// consistency says how fresh an answer must be, and therefore which node gives it.
+// consistency says how fresh a response must be, and therefore which node gives it.
 type consistency uint8
 
 const (
 	// inLog is a command of the engine, which is decided at its place in the log. The leader calls answer in the order of
 	// arrival, so answer must not block.
 	inLog consistency = iota + 1
-	// byLeader is like inLog for a request that is not a command. Its answer asks for a quorum check if it needs one.
+	// byLeader is like inLog for a request that is not a command. Its response asks for a quorum check if it needs one.
 	byLeader
 	// byLeaderAtOnce is like byLeader, but does not wait for an election. Any node answers a request that only pings it.
 	byLeaderAtOnce
 	// linearizable is answered by the leader after a quorum check.
 	linearizable
-	// asRequested is linearizable, unless the request's Consistency allows staleness. Then any node answers. The answer
+	// asRequested is linearizable, unless the request's Consistency allows staleness. Then any node answers. The response
 	// comes from the request's view.
 	asRequested
 	// quorumProbed is answered by any node, after it has found out whether a quorum answers.
 	quorumProbed
 	// statusCollected is answered by any node, after it has asked all nodes for their status.
 	statusCollected
-	// rightsKnown is answered by any node that knows who has which rights.
-	rightsKnown
+	// permissionsKnown is answered by any node that knows who has which permissions.
+	permissionsKnown
 )
 
 // cost says how a request is charged to its principal's quota and share.
@@ -88,7 +89,7 @@ const (
 	// heartbeatQuota counts its heartbeats towards a larger quota of their own, at the node that the client is connected to. It waits
 	// when that is used up. No statistic counts it as a request.
 	heartbeatQuota
-	// large waits for a slot for large replies, and is charged the time that its answer takes.
+	// large waits for a slot for large replies, and is charged the time that its response takes.
 	large
 	// bySession is large if its session has many grants and waiters. It may overdraw like releasing: after a change of leader, a
 	// client keeps its locks only if it gets their state.

@@ -41,6 +41,6 @@ func shareScript(q *request) {
 		scripts.Put(q.Principal(), ScriptName(text), text, len(text))
 	}
 	text, _ := scripts.Get(q.Principal(), m.GetSha1())
-	q.chargeAnswer(len(text))
+	q.chargeResponse(len(text))
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Script{Script: &lockstepv1.Script{Text: text}}})
 }

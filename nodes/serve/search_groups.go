@@ -13,7 +13,7 @@ import (
 // Ten tabs of one page send the same search. Equal searches of a principal that wait at the same time therefore share one answer. That
 // weakens no read: a request joins a group after its own check of freshness, and before the group's view is taken.
 
-// maxGroupSize bounds the answers that a principal gets without waiting for its share again.
+// maxGroupSize bounds the responses that a principal gets without waiting for its share again.
 const maxGroupSize = 16
 
 // searchGroups has the groups that requests can still join. The zero value is empty.
@@ -32,8 +32,8 @@ type searchGroup struct {
 	key  searchKey
 	size int
 	// done is closed when the first request has ended. answer is nil if that one has not searched.
-	done   chan struct{}
-	answer *lockstepv1.NodeFrame
+	done     chan struct{}
+	response *lockstepv1.NodeFrame
 }
 
 // join returns the group of a request, and whether the request is its first.
@@ -65,11 +65,11 @@ func isSearch(f *lockstepv1.ClientFrame) bool {
 	return f.GetListLocks().GetSearch() != nil || f.GetListSessions().GetSearch() != nil || f.GetGetWaitGraph() != nil
 }
 
-// answerSearch is like answerLarge, and shares the work with equal searches.
-func (q *request) answerSearch(counted time.Duration) {
+// respondToSearch is like respondLarge, and shares the work with equal searches.
+func (q *request) respondToSearch(counted time.Duration) {
 	encoded, err := proto.Marshal(bodyOf(q.frame).Interface())
 	if err != nil {
-		q.answerLarge(counted)
+		q.respondLarge(counted)
 		return
 	}
 	groups := &q.server.searchGroups
@@ -80,15 +80,15 @@ func (q *request) answerSearch(counted time.Duration) {
 		defer groups.seal(g)
 	} else {
 		<-g.done
-		q.shared = g.answer
+		q.shared = g.response
 	}
-	q.answerLarge(counted)
+	q.respondLarge(counted)
 }
 
-// replyFound sends the answer to a search, and leaves it for the request's group. Nobody may change its body afterwards.
-func (q *request) replyFound(answer *lockstepv1.NodeFrame) {
+// replyFound sends the response to a search, and leaves it for the request's group. Nobody may change its body afterwards.
+func (q *request) replyFound(response *lockstepv1.NodeFrame) {
 	if q.group != nil {
-		q.group.answer = &lockstepv1.NodeFrame{Body: answer.GetBody()}
+		q.group.response = &lockstepv1.NodeFrame{Body: response.GetBody()}
 	}
-	q.reply(answer)
+	q.reply(response)
 }

@@ -20,28 +20,28 @@ func TestEqualSearchesShareAnAnswerThatHasNotBegun(t *testing.T) {
 		server.clocks.Mono = clockwork.NewFakeClock()
 		account := fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
 		proceed := make(chan struct{})
-		searches := &row{answer: func(q *request) { // the total says which request has searched
+		searches := &row{response: func(q *request) { // the total says which request has searched
 			<-proceed
 			q.replyFound(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: &lockstepv1.LockList{Total: q.id}}})
 		}}
-		var answers []*transport.FrameReader
+		var responses []*transport.FrameReader
 		for i, s := range []struct{ principal, prefix string }{{"p", "/a"}, {"p", "/a"}, {"p", "/a"}, {"q", "/a"}, {"p", "/b"}} {
 			in, out := io.Pipe()
 			from := &conn{key: connKey{principal: s.principal}, account: account}
 			c := server.newCaller(from, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 			defer c.out.end(io.ErrClosedPipe)
-			answers = append(answers, transport.NewFrameReader(in, transport.MaxFrame))
+			responses = append(responses, transport.NewFrameReader(in, transport.MaxFrame))
 			f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: s.prefix}}}
-			go (&request{Caller: c, id: uint64(i + 1), row: searches, frame: f}).answerSearch(0)
+			go (&request{Caller: c, id: uint64(i + 1), row: searches, frame: f}).respondToSearch(0)
 			synctest.Wait()
 		}
 		close(proceed)
 		var searchedBy []uint64
-		for i, frames := range answers {
-			answer := new(lockstepv1.NodeFrame)
-			require.NoError(t, transport.ReadMessage(frames, answer))
-			require.EqualValues(t, i+1, answer.GetId())
-			searchedBy = append(searchedBy, answer.GetLockList().GetTotal())
+		for i, frames := range responses {
+			response := new(lockstepv1.NodeFrame)
+			require.NoError(t, transport.ReadMessage(frames, response))
+			require.EqualValues(t, i+1, response.GetId())
+			searchedBy = append(searchedBy, response.GetLockList().GetTotal())
 		}
 		require.Equal(t, []uint64{1, 2, 2, 4, 5}, searchedBy)
 		synctest.Wait()

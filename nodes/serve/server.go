@@ -38,8 +38,8 @@ type Peers interface {
 		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
 	) (*peers.Outbound, error)
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
-	Admit(c peers.Client) (account *fairshare.Account, leave func(), refused *lockstepv1.Problem)
-	Refusal(node string) string
+	Admit(c peers.Client) (account *fairshare.Account, leave func(), rejected *lockstepv1.Problem)
+	Rejection(node string) string
 }
 
 // Raft is the part of Raft that the server needs.

@@ -22,7 +22,7 @@ func (s *Server) probeQuorum() {
 // status replies with this node's status.
 func status(q *request) {
 	st := q.server.Status()
-	if !q.conn.rights(q.server).May(authz.Read, "/") {
+	if !q.conn.permissions(q.server).May(authz.Read, "/") {
 		hideCounts(st)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})

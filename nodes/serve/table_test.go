@@ -22,24 +22,24 @@ func TestEveryRequestHasAWholeRow(t *testing.T) {
 		assert.NotZero(t, r.who, "say who may send it")
 		assert.NotZero(t, r.consistency, "say how fresh its answer must be")
 		assert.NotZero(t, r.cost, "say what it costs")
-		assert.NotNil(t, r.answer, "say who answers it")
+		assert.NotNil(t, r.response, "say who answers it")
 		assert.Equal(t, r.consistency == inLog, protoconv.Command(frame) != nil, "the log decides commands, and only those")
 		assert.Equal(t, r.consistency == asRequested, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
 		if r.consistency == inLog || r.consistency == byLeader || r.consistency == byLeaderAtOnce {
-			assert.NotContains(t, []access{readsBelow, readsLock, readsHistory}, r.who, "only reads are checked for these rights")
+			assert.NotContains(t, []access{readsBelow, readsLock, readsHistory}, r.who, "only reads are checked for these permissions")
 			assert.NotContains(t, []cost{large, bySession, bySearchTime}, r.cost, "only reads are charged these costs")
 		}
 		names := r.consistency != inLog && (fields.ByName("path") != nil || fields.ByName("prefix") != nil)
 		assert.Equal(t, names, fields.ByName(r.path) != nil, "a read says which of its fields is the path")
 		assert.Equal(t, names && r.who != ownSession, r.who == readsBelow || r.who == readsLock || r.who == readsHistory,
-			"a read needs the right to read its path")
+			"a read needs the permission to read its path")
 	})
 	assert.Len(t, table, bodies.Fields().Len(), "a row has no request")
 	assert.NotEmpty(t, wrong(new(lockstepv1.ClientFrame)))
 }
 
 func TestServicesAndRowsAgree(t *testing.T) {
-	answers := new(lockstepv1.NodeFrame).ProtoReflect().Descriptor().Fields()
+	responses := new(lockstepv1.NodeFrame).ProtoReflect().Descriptor().Fields()
 	methods := map[protoreflect.FullName]int{}
 	var streamed []protoreflect.Name
 	for i, services := 0, bodies.ParentFile().Services(); i < services.Len(); i++ {
@@ -53,7 +53,7 @@ func TestServicesAndRowsAgree(t *testing.T) {
 			assert.Equal(t, method.Name(), method.Input().Name())
 			for k := range method.Output().Fields().Len() {
 				field := method.Output().Fields().Get(k)
-				same := answers.ByNumber(field.Number())
+				same := responses.ByNumber(field.Number())
 				assert.True(t, same != nil && same.Name() == field.Name() && same.Message() == field.Message(),
 					"%s is not in NodeFrame", field.FullName())
 			}
@@ -88,12 +88,13 @@ func TestSessionOfEveryRequestThatNamesOne(t *testing.T) {
 	eachRequest(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
 		named := nameSession(request, 7)
 		q, _ := parsed(frame, "")
-		if who := q.row.who; who == ownSession || q.command != nil && who != anyRight && who != secretAndRight {
+		if who := q.row.who; who == ownSession || q.command != nil && who != anyPermission && who != secretAndPermission {
 			require.True(t, named)
 			assert.EqualValues(t, 7, q.session)
 		} else {
 			assert.Zero(t, q.session, "not bound by naming it")
-			assert.True(t, !named || who == knowsSecret || who == secretAndRight, "a request for a session needs its secret, or the session bound")
+			assert.True(t, !named || who == knowsSecret || who == secretAndPermission,
+				"a request for a session needs its secret, or the session bound")
 		}
 	})
 }

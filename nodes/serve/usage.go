@@ -9,7 +9,7 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// maxUsages is the maximum number of principals whose usage an answer reports.
+// maxUsages is the maximum number of principals whose usage a response reports.
 const maxUsages = 1000
 
 // usages returns the resource usage of all principals for an operator, and otherwise only the client's own.

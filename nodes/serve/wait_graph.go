@@ -56,7 +56,7 @@ type Aged struct {
 	Age  time.Duration
 }
 
-// Blocked returns the zero value unless this node is the leader. It ignores rights. Its cost follows the waiters, and it does not
+// Blocked returns the zero value unless this node is the leader. It ignores permissions. Its cost follows the waiters, and it does not
 // hold up the log.
 func (s *Server) Blocked() Blocked {
 	leadership := s.tracker.Current()

@@ -26,7 +26,7 @@ func TestWaiterLinksOnlyToHoldersThatItMayRead(t *testing.T) {
 			&engine.OpenSession{SecretHash: [32]byte{1}, Principal: "ops", TTL: time.Minute, Grace: 10 * time.Second},
 			&engine.SetRules{Request: request(1), Path: "/a", Hierarchy: engine.On},
 			&engine.SetACL{Request: request(2), List: authz.List{Rules: []authz.Rule{
-				{Principal: "ops", Path: "/", Verbs: authz.Admin | authz.Acquire}, {Principal: "team", Path: "/a/b", Verbs: authz.Acquire},
+				{Principal: "ops", Path: "/", Permissions: authz.Admin | authz.Acquire}, {Principal: "team", Path: "/a/b", Permissions: authz.Acquire},
 			}}},
 			&engine.Acquire{Request: request(3), Owner: 1, Path: "/a", Mode: engine.Exclusive, Source: source()},
 			&engine.AcquireLease{
@@ -35,8 +35,8 @@ func TestWaiterLinksOnlyToHoldersThatItMayRead(t *testing.T) {
 			&engine.EndSession{Request: request(4)},
 		} {
 			outcome := e.Apply(engine.Entry{Index: uint64(i + 1), Term: 1, Batch: engine.Batch{Commands: []engine.Command{command}}})
-			refusal, _ := outcome.Results[0].(*engine.Refused)
-			require.Nil(t, refusal)
+			rejection, _ := outcome.Results[0].(*engine.Rejected)
+			require.Nil(t, rejection)
 			tracer.Applied(e, &replica.Applied{Outcome: outcome})
 		}
 		require.Len(t, r.Ended(), 2, "the grant and the wait")

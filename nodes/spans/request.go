@@ -20,7 +20,7 @@ const (
 	spansPerLock    = 2
 )
 
-// Request is the span of a command, from its arrival at the leader to its answer. Only the first outcome counts. The methods of a
+// Request is the span of a command, from its arrival at the leader to its response. Only the first outcome counts. The methods of a
 // nil Request do nothing.
 type Request struct {
 	tracer *Tracer
@@ -126,7 +126,7 @@ func (r *Request) Batch() *propose.Batch {
 	return &r.batch
 }
 
-// Decided ends the span with a result. A refusal is an outcome, not an error.
+// Decided ends the span with a result. A rejection is an outcome, not an error.
 func (r *Request) Decided(result engine.Result) {
 	if r != nil {
 		r.end(outcomeOf(result))
@@ -159,8 +159,8 @@ func (r *Request) end(outcome string) {
 
 func outcomeOf(result engine.Result) string {
 	switch r := result.(type) {
-	case *engine.Refused:
-		return "refused: " + r.Reason.String()
+	case *engine.Rejected:
+		return "rejected: " + r.Reason.String()
 	case *engine.Queued:
 		return "queued"
 	case *engine.Granted:

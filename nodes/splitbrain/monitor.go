@@ -30,7 +30,7 @@ const (
 	// Interval is the time between two calls of Monitor.NextRound.
 	Interval = 5 * time.Second
 	// confirmRounds is how many rounds after its first introduction a process must introduce itself again. A single introduction
-	// proves nothing, because it may arrive after its node has restarted. Refused processes retry about every second.
+	// proves nothing, because it may arrive after its node has restarted. Rejected processes retry about every second.
 	confirmRounds = 2
 	// keepRounds is how many rounds evidence lasts unless it is seen again.
 	keepRounds = 3
@@ -96,8 +96,8 @@ func (m *Monitor) Digests() *lockstepv1.Digests {
 	return m.own
 }
 
-// Answered records that a member takes part, and compares its digests, which may be nil, with this node's.
-func (m *Monitor) Answered(node string, theirs *lockstepv1.Digests) {
+// Responded records that a member takes part, and compares its digests, which may be nil, with this node's.
+func (m *Monitor) Responded(node string, theirs *lockstepv1.Digests) {
 	index, equal := compare(m.Digests(), theirs)
 	if index != 0 && !equal {
 		detail := fmt.Sprintf("%s and %s have different states at log index %d", min(m.node, node), max(m.node, node), index)

@@ -35,7 +35,7 @@ func TestOnlyTheLatestCommonIndexCounts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := New("n1", slog.New(slog.DiscardHandler))
 			m.NextRound(digests(1, map[uint64]uint64{0: 1, 5: 50, 9: 90}), nil)
-			m.Answered("n2", c.theirs)
+			m.Responded("n2", c.theirs)
 			require.Len(t, m.Findings(), c.findings)
 		})
 	}

@@ -15,7 +15,7 @@ members:
   n2: 10.0.0.2:7411
   n3: 10.0.0.3:7411
 
-# The clients that may change members, save backups and set the first rights. The same on all nodes.
+# The clients that may change members, save backups and set the first permissions. The same on all nodes.
 operators: [operator]
 
 # The files that `lockstepd certs node n1` wrote. The key belongs to root and the group lockstep, with

@@ -124,7 +124,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The certificate "{{ $labels.certificate }}" of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
-          description: 'After that, the node can open no connections, and others refuse it.'
+          description: 'After that, the node can open no connections, and others reject it.'
           runbook: docs/repair.md#alerts
       - alert: LockstepCertificateExpiresSoon
         expr: lockstep_certificate_expiry_timestamp_seconds - time() < 3 * 86400
@@ -133,7 +133,7 @@ groups:
           severity: critical
         annotations:
           summary: 'The certificate "{{ $labels.certificate }}" of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
-          description: 'After that, the node can open no connections, and others refuse it.'
+          description: 'After that, the node can open no connections, and others reject it.'
           runbook: docs/repair.md#alerts
       - alert: LockstepPasswordExpires
         expr: min by (job, password_id) (lockstep_password_expiry_timestamp_seconds) - time() < 7 * 86400
@@ -180,7 +180,7 @@ groups:
           summary: 'A request for a lock in {{ $labels.lock_namespace }} has waited for {{ $value | humanizeDuration }}'
           description: 'A holder is stuck, the queue is too long, or other requests keep overtaking this one.'
           runbook: docs/repair.md#alerts
-      - alert: LockstepLeasesRunOut
+      - alert: LockstepLeasesExpire
         expr: sum by (job, lock_namespace) (increase(lockstep_leases_expired_total[10m])) > 10
         labels:
           severity: warning
@@ -209,14 +209,14 @@ groups:
           summary: 'Log-ins at {{ $labels.job }} keep failing ({{ $labels.protocol }})'
           description: 'A client has wrong, expired or revoked credentials, or somebody guesses. The log of the nodes has its address.'
           runbook: docs/repair.md#alerts
-      - alert: LockstepRedisCommandsRefused
+      - alert: LockstepRedisCommandsRejected
         expr: |
           sum by (job, reason) (increase(lockstep_redis_errors_total{reason=~"unknown_command|unsupported|invalid|forbidden"}[10m])) > 0
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.job }} keeps refusing Redis commands: {{ $labels.reason }}'
+          summary: '{{ $labels.job }} keeps rejecting Redis commands: {{ $labels.reason }}'
           description: 'Libraries may take the error for a busy lock, so that a job never runs. The log of the nodes names the command.'
           runbook: docs/repair.md#alerts
       - alert: LockstepWaitsTimeOut
@@ -256,7 +256,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.job }} is close to a limit'
-          description: 'At 100,000 sessions or 2,000,000 locks, the service refuses new ones.'
+          description: 'At 100,000 sessions or 2,000,000 locks, the service rejects new ones.'
           runbook: docs/repair.md#alerts
       - alert: LockstepFewFileDescriptors
         expr: process_open_fds{job=~"lockstep(-.+)?"} / process_max_fds{job=~"lockstep(-.+)?"} > 0.8
@@ -265,7 +265,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} uses most of its file descriptors'
-          description: 'Without free ones, the node refuses connections, and may be unable to write its log.'
+          description: 'Without free ones, the node rejects connections, and may be unable to write its log.'
           runbook: docs/repair.md#alerts
       - alert: LockstepBug
         expr: sum by (job, instance) (increase(lockstep_bugs_total[1h])) > 0
@@ -277,7 +277,7 @@ groups:
           runbook: docs/repair.md#alerts
       # These two concern only a federation: see docs/scaling.md.
       - alert: LockstepRangeWithoutOwner
-        expr: max by (federation, owner) (lockstep_routes_given_number) > max by (federation, owner) (lockstep_routes_known_number)
+        expr: max by (federation, owner) (lockstep_routes_transferred_number) > max by (federation, owner) (lockstep_routes_known_number)
         for: 1m
         labels:
           severity: critical

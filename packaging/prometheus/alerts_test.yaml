@@ -31,7 +31,7 @@ tests:
         values: 0+0.5x1500
       - series: 'lockstep_password_expiry_timestamp_seconds{job="lockstep",instance="n1",password_id="3f9a0c51d27e"}'
         values: 2592000x1500
-      - series: 'lockstep_requests_total{job="lockstep",instance="n1",protocol="http",outcome="refused"}'
+      - series: 'lockstep_requests_total{job="lockstep",instance="n1",protocol="http",outcome="rejected"}'
         values: 0+100x1500
       - series: 'lockstep_requests_total{job="lockstep",instance="n1",protocol="http",outcome="failed"}'
         values: 0+1x1500
@@ -496,7 +496,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples:
-          - labels: '{alertname="LockstepLeasesRunOut"}'
+          - labels: '{alertname="LockstepLeasesExpire"}'
             value: 1
   - name: one protocol fails while a busier one works
     interval: 1m
@@ -531,7 +531,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25m
         exp_samples:
-          - labels: '{alertname="LockstepRedisCommandsRefused"}'
+          - labels: '{alertname="LockstepRedisCommandsRejected"}'
             value: 1
   - name: somebody mistypes a password and a command
     interval: 1m
@@ -561,7 +561,7 @@ tests:
         values: 1x20
       - series: 'lockstep_leader{job="lockstep-b",instance="b1"}'
         values: 1x20
-      - series: 'lockstep_routes_given_number{job="lockstep",instance="a1",federation="shop",owner="b"}'
+      - series: 'lockstep_routes_transferred_number{job="lockstep",instance="a1",federation="shop",owner="b"}'
         values: 0x4 3772158983536640 3772158983536641x4 3772158983536643x9
       - series: 'lockstep_routes_known_number{job="lockstep-b",instance="b1",federation="shop",owner="b"}'
         values: 0x5 3772158983536641x14

@@ -18,7 +18,7 @@ import (
 // Options configure a run and its judgement.
 type Options struct {
 	// Mutants lists the mutants to activate, Silent the oracles to switch off.
-	Mutants, Silent []string
+	Mutants, Disabled []string
 	// Steps bounds each search of an oracle; beyond it the search is undecided. 0 means
 	// oracle.DefaultSteps.
 	Steps int
@@ -41,8 +41,8 @@ type Finding = history.Finding
 // whose repetition differs, and the reason why a run is vacuous.
 const Program = "simulator"
 
-// Judged is a run with its verdict.
-type Judged struct {
+// Result is a run with its verdict.
+type Result struct {
 	Plan    plan.Plan
 	Mutants []string
 	Verdict Verdict
@@ -50,7 +50,7 @@ type Judged struct {
 	// after a crash. Undecided searches are listed only if there are no other findings.
 	Findings []Finding
 	// Oracles maps each oracle that ran to its judgement.
-	Oracles map[string]oracle.Judgement
+	Oracles map[string]oracle.Assessment
 	// Digest is the hash of the guest's output.
 	Digest [32]byte
 	// Stopped is set if the run exceeded its limit of real time. Neither the result nor the digest
@@ -65,25 +65,25 @@ type Judged struct {
 	Wall time.Duration
 }
 
-// Judge is the only way from a history to a verdict. If only the history is known, plan and known
+// Check is the only way from a history to a verdict. If only the history is known, plan and known
 // are zero. The oracles do not judge a broken run.
-func Judge(log *history.Log, p plan.Plan, known runner.RunResult, opts Options) *Judged {
+func Check(log *history.Log, p plan.Plan, known runner.RunResult, opts Options) *Result {
 	began := time.Now() //nolint:forbidigo // how long oracles take is measured on the real clock
-	j := &Judged{Plan: p, Mutants: opts.Mutants, History: log, Result: known, Oracles: map[string]oracle.Judgement{}}
+	j := &Result{Plan: p, Mutants: opts.Mutants, History: log, Result: known, Oracles: map[string]oracle.Assessment{}}
 	j.Counts = countEvents(log.Lines)
 	j.Counts.Overlaps = oracle.Overlaps(log)
 	if known.Broken != "" {
 		j.Verdict, j.Findings = Crash, []Finding{{Oracle: Program, Says: known.Broken}}
 		return j
 	}
-	for name, checks := range known.Inside.Checks {
-		j.Oracles[name] = oracle.Judgement{Checks: checks}
+	for name, checks := range known.Monitors.Checks {
+		j.Oracles[name] = oracle.Assessment{Checks: checks}
 	}
-	for _, f := range known.Inside.Findings {
-		j.found(f.Oracle, oracle.Judgement{Broken: 1, Findings: []Finding{f}})
+	for _, f := range known.Monitors.Findings {
+		j.found(f.Oracle, oracle.Assessment{Broken: 1, Findings: []Finding{f}})
 	}
 	for _, o := range oracle.For(log.Header(), opts.Steps) {
-		if slices.Contains(opts.Silent, o.Name) {
+		if slices.Contains(opts.Disabled, o.Name) {
 			continue
 		}
 		asked := time.Now() //nolint:forbidigo // as above
@@ -98,7 +98,7 @@ func Judge(log *history.Log, p plan.Plan, known runner.RunResult, opts Options) 
 
 // found adds an oracle's judgement. replica-state and single-history have a second part, which watches the cluster from
 // inside.
-func (j *Judged) found(name string, more oracle.Judgement) {
+func (j *Result) found(name string, more oracle.Assessment) {
 	for i := range more.Findings {
 		f := &more.Findings[i]
 		f.Oracle, f.Liveness = name, name == history.OracleLiveness
@@ -116,7 +116,7 @@ func (j *Judged) found(name string, more oracle.Judgement) {
 }
 
 // conclude sets the verdict to that of the worst finding.
-func (j *Judged) conclude(small bool) {
+func (j *Result) conclude(small bool) {
 	j.Verdict = worst(j.Findings)
 	if j.Verdict.Proven() {
 		// An undecided search must not look like a finding.
@@ -133,7 +133,7 @@ func (j *Judged) conclude(small bool) {
 // its plan is about: an idle cluster needs no grant, and a calm one no fault. Without a plan, the
 // run must be about locks. Events after the cluster was healed do not count, because every client
 // acquires a lock then.
-func (j *Judged) whyVacuous(small bool) string {
+func (j *Result) whyVacuous(small bool) string {
 	lines := j.History.Lines
 	var compared uint64
 	var idle []string
@@ -184,7 +184,7 @@ func (j *Judged) whyVacuous(small bool) string {
 }
 
 // complete reports whether the history contains its final phase.
-func (j *Judged) complete() bool {
+func (j *Result) complete() bool {
 	for _, l := range slices.Backward(j.History.Lines) {
 		if p, is := l.Event.(history.Phase); is {
 			return p.Name == history.PhaseEnd

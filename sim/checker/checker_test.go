@@ -37,7 +37,7 @@ func TestThereIsOneWayToAVerdict(t *testing.T) {
 	}{
 		{"a grant", "step c1/w1 acquire keep=10ms\n", checker.Options{}, checker.OK},
 		{"nothing", "", checker.Options{AllowSmall: true}, checker.Vacuous},
-		{"nobody judges", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowSmall: true, Silent: history.Oracles()}, checker.Vacuous},
+		{"nobody judges", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowSmall: true, Disabled: history.Oracles()}, checker.Vacuous},
 		{"an idle session", "step c1/w1 open\n", checker.Options{}, checker.OK},
 		{"no lock is granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{}, checker.Vacuous},
 		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{AllowSmall: true}, checker.OK},
@@ -46,10 +46,10 @@ func TestThereIsOneWayToAVerdict(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p, err := plan.Parse(short + c.steps)
 			require.NoError(t, err)
-			played, err := simtest.Play(t)(t.Context(), p, c.opts)
+			played, err := simtest.Simulate(t)(t.Context(), p, c.opts)
 			require.NoError(t, err)
 			assert.Equal(t, c.want, played.Verdict, "%v", played.Findings)
-			recorded := checker.Judge(played.History, p, played.Result, c.opts)
+			recorded := checker.Check(played.History, p, played.Result, c.opts)
 			assert.Equal(t, c.want, recorded.Verdict, "%v", recorded.Findings)
 			assert.Equal(t, played.Findings, recorded.Findings)
 		})
@@ -102,7 +102,7 @@ func TestSearchingOracleHoldsNobodyUp(t *testing.T) {
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	_, err = checker.Play(ctx, printing{}, p, checker.Options{})
+	_, err = checker.Simulate(ctx, printing{}, p, checker.Options{})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
@@ -125,9 +125,9 @@ func TestHistoryWithoutALog(t *testing.T) {
 
 	p, err := plan.Parse(short + "step c1/w1 open\n")
 	require.NoError(t, err)
-	assert.Equal(t, checker.Vacuous, checker.Judge(calls, p, runner.RunResult{}, checker.Options{AllowSmall: true}).Verdict)
+	assert.Equal(t, checker.Vacuous, checker.Check(calls, p, runner.RunResult{}, checker.Options{AllowSmall: true}).Verdict)
 
-	lost := only(history.KindCall, history.KindReturn, history.KindRequest, history.KindAnswer)
+	lost := only(history.KindCall, history.KindReturn, history.KindRequest, history.KindResponse)
 	assert.Equal(t, checker.Safety, stored(lost).Verdict, "requests were answered, and the log has none of them")
 }
 
@@ -159,9 +159,9 @@ func load(t testing.TB) *history.Log {
 
 func TestRealProcessesWithoutALeaseOverHTTPAreVacuous(t *testing.T) {
 	log, p := load(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: &plan.Lease{HTTP: true}}}}}}
-	require.Equal(t, checker.OK, checker.Judge(log, p, runner.RunResult{}, checker.Options{}).Verdict, "the simulator has no HTTP")
+	require.Equal(t, checker.OK, checker.Check(log, p, runner.RunResult{}, checker.Options{}).Verdict, "the simulator has no HTTP")
 	spoil(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
-	j := checker.Judge(log, p, runner.RunResult{}, checker.Options{})
+	j := checker.Check(log, p, runner.RunResult{}, checker.Options{})
 	require.Equal(t, checker.Vacuous, j.Verdict)
 	assert.Contains(t, j.Findings[0].Says, "over HTTP")
 }
@@ -169,14 +169,14 @@ func TestRealProcessesWithoutALeaseOverHTTPAreVacuous(t *testing.T) {
 func TestRealProcessesWithoutAKeyAreVacuous(t *testing.T) {
 	log, p := load(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: new(plan.Keys)}}}}}
 	spoil(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
-	j := checker.Judge(log, p, runner.RunResult{}, checker.Options{})
+	j := checker.Check(log, p, runner.RunResult{}, checker.Options{})
 	require.Equal(t, checker.Vacuous, j.Verdict)
 	assert.Contains(t, j.Findings[0].Says, "at a Redis port")
 }
 
 // stored judges a history about which nothing else is known.
-func stored(log *history.Log) *checker.Judged {
-	return checker.Judge(log, plan.Plan{}, runner.RunResult{}, checker.Options{})
+func stored(log *history.Log) *checker.Result {
+	return checker.Check(log, plan.Plan{}, runner.RunResult{}, checker.Options{})
 }
 
 // spoil changes the first event of a kind for which change returns true.
@@ -351,19 +351,19 @@ func TestReportAsDocument(t *testing.T) {
 			Oracle, Outcome, Claim string
 			Findings               []struct{ Says string }
 		}
-		NotJudged []struct{ Oracle, Why string } `json:"not_judged"`
+		NotChecked []struct{ Oracle, Why string } `json:"not_checked"`
 	}
 	require.NoError(t, json.Unmarshal(text, &back))
 	assert.Equal(t, "safety", back.Outcome)
 	assert.Equal(t, len(log.Lines), back.Run.Events)
 	assert.Equal(t, 42, back.Run.Operations)
 	require.Len(t, back.Oracles, len(oracle.All())-2,
-		"liveness is not judged: the run was not followed to its end; permissions neither: nobody set rights")
+		"liveness is not judged: the run was not followed to its end; permissions neither: nobody set permissions")
 	for _, o := range back.Oracles {
 		assert.Equal(t, o.Outcome == "safety", len(o.Findings) > 0, o.Oracle)
 		assert.NotEmpty(t, o.Claim)
 	}
-	assert.Len(t, back.NotJudged, 5)
+	assert.Len(t, back.NotChecked, 5)
 }
 
 // The documentation quotes the guarantee that each oracle checks.

@@ -22,9 +22,9 @@ type Counts struct {
 	OverHTTP int `json:"over_http"`
 	// OverRedis counts how often callers of the Redis port got the keys that they asked for.
 	OverRedis int `json:"over_redis"`
-	// Acts counts writes to guarded resources, Stale those that a fence refused.
+	// Acts counts writes to guarded resources, Stale those that a fence rejected.
 	Acts  int `json:"writes"`
-	Stale int `json:"refused"`
+	Stale int `json:"rejected"`
 	// Overlaps counts pairs of incompatible grants that were valid at the same time. Only clocks
 	// beyond the allowed rates may cause them.
 	Overlaps int `json:"overlaps"`
@@ -65,7 +65,7 @@ func countEvents(lines []history.Line) (c Counts) {
 			if call, asked := asking[e.Op]; asked && e.Outcome == history.OutcomeOK {
 				c.leased(call)
 			}
-			if e.Outcome == history.OutcomeOK || e.Outcome == history.OutcomeRefused {
+			if e.Outcome == history.OutcomeOK || e.Outcome == history.OutcomeRejected {
 				c.Unknown--
 			}
 		case history.Entry:

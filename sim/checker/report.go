@@ -18,8 +18,8 @@ type Report struct {
 	Because []string       `json:"because,omitempty"`
 	Run     Run            `json:"run"`
 	Oracles []OracleResult `json:"oracles"`
-	// NotJudged lists the guarantees that this history cannot confirm.
-	NotJudged []NotJudged `json:"not_judged,omitempty"`
+	// NotChecked lists the guarantees that this history cannot confirm.
+	NotChecked []NotChecked `json:"not_checked,omitempty"`
 }
 
 // Run describes a run as far as the history shows it.
@@ -37,18 +37,18 @@ type OracleResult struct {
 	Oracle  string  `json:"oracle"`
 	Claim   string  `json:"claim"`
 	Outcome Verdict `json:"outcome"`
-	oracle.Judgement
+	oracle.Assessment
 }
 
-// NotJudged is a guarantee about which a history shows nothing.
-type NotJudged struct {
+// NotChecked is a guarantee about which a history shows nothing.
+type NotChecked struct {
 	Oracle string `json:"oracle"`
 	Why    string `json:"why"`
 }
 
-// notJudgedReasons explains, by oracle, why a history may contain nothing to check. This does not count
+// notCheckedReasons explains, by oracle, why a history may contain nothing to check. This does not count
 // against the history.
-var notJudgedReasons = map[string]string{
+var notCheckedReasons = map[string]string{
 	history.OracleReplicaState: "no two nodes reported their state at the same log index",
 	history.OracleLiveness:     "the run has no complete recovery phase",
 	history.OraclePermissions:  "no operator set an access control list",
@@ -56,7 +56,7 @@ var notJudgedReasons = map[string]string{
 }
 
 // Report returns the judgement in serializable form.
-func (j *Judged) Report() Report {
+func (j *Result) Report() Report {
 	r := Report{Outcome: j.Verdict, Run: Run{Header: j.History.Header(), Whole: j.complete(), Events: len(j.History.Lines), Counts: j.Counts}}
 	r.Run.Plan = "" // long, and already in the history
 	if n := r.Run.Events; n > 0 {
@@ -70,8 +70,8 @@ func (j *Judged) Report() Report {
 		case !asked:
 			continue
 		case !found.Vacuous():
-		case notJudgedReasons[a.Oracle] != "":
-			r.NotJudged = append(r.NotJudged, NotJudged{a.Oracle, notJudgedReasons[a.Oracle]})
+		case notCheckedReasons[a.Oracle] != "":
+			r.NotChecked = append(r.NotChecked, NotChecked{a.Oracle, notCheckedReasons[a.Oracle]})
 			continue
 		default:
 			a.Outcome = Vacuous
@@ -79,8 +79,9 @@ func (j *Judged) Report() Report {
 		r.Oracles = append(r.Oracles, a)
 		names[a.Outcome] = append(names[a.Outcome], a.Oracle)
 	}
-	r.NotJudged = append(r.NotJudged, NotJudged{history.OracleProtocolRules, "a history does not contain the messages and disks of the nodes"},
-		NotJudged{history.OracleAuditLog, "a history does not contain the audit logs"})
+	r.NotChecked = append(r.NotChecked,
+		NotChecked{history.OracleProtocolRules, "a history does not contain the messages and disks of the nodes"},
+		NotChecked{history.OracleAuditLog, "a history does not contain the audit logs"})
 	if broken := append(names[Safety], names[Liveness]...); len(broken) > 0 {
 		r.Because = append(r.Because, strings.Join(broken, ", ")+" found violations")
 	}
@@ -109,7 +110,7 @@ func (r Report) WriteText(w io.Writer, name string) error {
 		a.text(&b)
 	}
 	b.WriteByte('\n')
-	for _, n := range r.NotJudged {
+	for _, n := range r.NotChecked {
 		fmt.Fprintf(&b, "%-*snot judged: %s\n", indent, n.Oracle, n.Why)
 	}
 	fmt.Fprintf(&b, "\n%s", strings.ToUpper(r.Outcome.String()))
@@ -129,7 +130,7 @@ func (r Run) text(b *strings.Builder, name string) {
 	if !r.Whole {
 		b.WriteString(", incomplete")
 	}
-	fmt.Fprintf(b, "\n%s (%d of unknown outcome), %s, %s, %s, %s, %s, %s (%d refused)\n",
+	fmt.Fprintf(b, "\n%s (%d of unknown outcome), %s, %s, %s, %s, %s, %s (%d rejected)\n",
 		number(r.Operations, "operation"), r.Unknown, number(r.Grants, "grant"), number(r.Waits, "wait"), number(r.Expiries, "expiry"),
 		number(r.Leaderships, "leadership"), number(r.Faults, "fault"), number(r.Acts, "guarded write"), r.Stale)
 	if len(r.Mutants) > 0 {

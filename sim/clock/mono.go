@@ -11,7 +11,7 @@ import (
 // mono is the monotonic clock as seen by one process.
 type mono struct {
 	machine *Process
-	gate    *sandbox.Gate
+	gate    *sandbox.Sandbox
 }
 
 var _ clockwork.Clock = (*mono)(nil)

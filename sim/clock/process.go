@@ -54,7 +54,7 @@ func NewProcess(w *True, rate int64, offset time.Duration) *Process {
 }
 
 // Clocks returns the clocks for a process on this machine. Their calls pass the gate.
-func (p *Process) Clocks(g *sandbox.Gate) clocks.Clocks {
+func (p *Process) Clocks(g *sandbox.Sandbox) clocks.Clocks {
 	m := &mono{p, g}
 	return clocks.Clocks{Mono: m, Boot: m.boot, Wall: m.wall}
 }
@@ -64,7 +64,7 @@ func (p *Process) Clocks(g *sandbox.Gate) clocks.Clocks {
 func (p *Process) Ungated() clockwork.Clock { return p.Clocks(sandbox.New()).Mono }
 
 // Timers counts the pending timers and tickers of the process with the gate g.
-func (p *Process) Timers(g *sandbox.Gate) (pending int) {
+func (p *Process) Timers(g *sandbox.Sandbox) (pending int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for e := p.timers.Front(); e != nil; e = e.Next() {

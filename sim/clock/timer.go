@@ -12,7 +12,7 @@ import (
 // timer is a timer or ticker of one process. The machine's mutex guards its fields.
 type timer struct {
 	machine *Process
-	gate    *sandbox.Gate
+	gate    *sandbox.Sandbox
 	every   time.Duration // 0: fires once
 	f       func()        // nil: sends on c
 	c       chan time.Time
@@ -30,7 +30,7 @@ var _ clockwork.Timer = (*timer)(nil)
 
 // start starts a timer for the process with the gate g. The timer fires after d and then, unless
 // every is 0, after each every. It calls f in its own goroutine or, if f is nil, sends the time.
-func (p *Process) start(g *sandbox.Gate, d, every time.Duration, f func()) clockwork.Timer {
+func (p *Process) start(g *sandbox.Sandbox, d, every time.Duration, f func()) clockwork.Timer {
 	g.Pass()
 	t := &timer{machine: p, gate: g, every: every, f: f, c: make(chan time.Time, 1)}
 	p.mu.Lock()

@@ -25,14 +25,14 @@ type Config struct {
 // Validate returns an error that lists every invalid field.
 func (c Config) Validate() error {
 	var problems []error
-	refuse := func(bad bool, format string, args ...any) {
+	reject := func(bad bool, format string, args ...any) {
 		if bad {
 			problems = append(problems, fmt.Errorf("disk: "+format, args...))
 		}
 	}
-	refuse(c.SegmentSize != 0 && c.SegmentSize < minSegment, "SegmentSize %d is below %d", c.SegmentSize, minSegment)
-	refuse(c.SyncTime < 0, "SyncTime %v is negative", c.SyncTime)
-	refuse(c.SyncJitter < 0, "SyncJitter %v is negative", c.SyncJitter)
-	refuse(c.Capacity < 0, "Capacity %d is negative", c.Capacity)
+	reject(c.SegmentSize != 0 && c.SegmentSize < minSegment, "SegmentSize %d is below %d", c.SegmentSize, minSegment)
+	reject(c.SyncTime < 0, "SyncTime %v is negative", c.SyncTime)
+	reject(c.SyncJitter < 0, "SyncJitter %v is negative", c.SyncJitter)
+	reject(c.Capacity < 0, "Capacity %d is negative", c.Capacity)
 	return errors.Join(problems...)
 }

@@ -32,9 +32,9 @@ type device struct {
 type Stats struct {
 	// Syncs counts all completed syncs, including SlowSyncs and FailedSyncs.
 	Syncs, SlowSyncs, FailedSyncs uint64
-	// Refused counts writes that failed for lack of space, Stalled the calls that waited for the
+	// Rejected counts writes that failed for lack of space, Stalled the calls that waited for the
 	// end of a stall.
-	Refused, Stalled uint64
+	Rejected, Stalled uint64
 	// Crashes counts all crashes. Lost, Torn and Survived count unsynced writes that a crash
 	// destroyed, kept in part, or kept whole.
 	Crashes, Lost, Torn, Survived uint64
@@ -124,7 +124,7 @@ func (d *device) reserve(more int64) error {
 		limit = c
 	}
 	if limit > 0 && more > 0 && d.used+more > limit {
-		d.stats.Refused++
+		d.stats.Rejected++
 		return fmt.Errorf("%w: %d of %d bytes are used, %d more are needed", ErrNoSpace, d.used, limit, more)
 	}
 	d.used += more

@@ -77,7 +77,7 @@ func TestAStallHoldsEveryCallUntilItEnds(t *testing.T) {
 	})
 }
 
-func TestAFullDiskRefusesWhatNeedsRoom(t *testing.T) {
+func TestAFullDiskRejectsWhatNeedsRoom(t *testing.T) {
 	onDisk(t, Config{}, func(t *testing.T, b *bed) {
 		stores := b.open().Stores()
 		require.NoError(t, stores.Log.StoreLogs(entries(1, 100)))
@@ -89,7 +89,7 @@ func TestAFullDiskRefusesWhatNeedsRoom(t *testing.T) {
 			err = stores.Log.StoreLogs(entries(next, next))
 		}
 		require.ErrorIs(t, err, ErrNoSpace)
-		require.NotZero(t, b.Stats().Refused)
+		require.NotZero(t, b.Stats().Rejected)
 		sink, err := stores.Snapshots.Create(1, 90, 1, raft.Configuration{}, 1, nil)
 		require.NoError(t, err)
 		_, err = sink.Write(make([]byte, 300<<10))
@@ -126,7 +126,7 @@ func TestACapacityIsTheEnd(t *testing.T) {
 	}
 	b.open()
 	require.ErrorIs(t, snapshot(300<<10), ErrNoSpace)
-	require.NoError(t, snapshot(16<<10), "the refused snapshot has freed its space")
+	require.NoError(t, snapshot(16<<10), "the rejected snapshot has freed its space")
 }
 
 // TestAFailedSyncMayLoseItsWrite shows both possible results of an append whose sync failed.

@@ -61,7 +61,7 @@ func (l *Life) end() {
 }
 
 // closeStores closes the stores of an ended life to release their resources. Any writes that this causes
-// are refused.
+// are rejected.
 func (l *Life) closeStores() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,12 +18,12 @@ func TestCommandsKeepTheirFields(t *testing.T) {
 		{Kind: history.CommandBecomeLeader, Node: "n1", Term: 2},
 		{Kind: history.CommandRaiseClusterVersion, Term: 2, Version: 1},
 		{Kind: history.CommandOpenSession, SecretHash: "ab" + strings.Repeat("00", 31)},
-		{Kind: history.CommandSetACL, Sequence: 4, ACL: history.ACL{Rules: history.ListOf(history.AccessRule{Path: "/", Rights: 3})}},
+		{Kind: history.CommandSetACL, Sequence: 4, ACL: history.ACL{Rules: history.ListOf(history.AccessRule{Path: "/", Permissions: 3})}},
 	}, To[[]history.Command]([]engine.Command{
 		&engine.BecomeLeader{Node: "n1", Term: 2},
 		&engine.RaiseClusterVersion{Term: 2, Version: 1},
 		&engine.OpenSession{SecretHash: [32]byte{0xab}},
-		&engine.SetACL{Request: engine.Request{Sequence: 4}, List: authz.List{Rules: []authz.Rule{{Path: "/", Verbs: 3}}}},
+		&engine.SetACL{Request: engine.Request{Sequence: 4}, List: authz.List{Rules: []authz.Rule{{Path: "/", Permissions: 3}}}},
 	}))
 }
 

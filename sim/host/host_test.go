@@ -78,7 +78,7 @@ func TestHost(t *testing.T) {
 		_, err := h.Run(ctx, host.Run{Args: []string{"spin"}, Stdout: canceller(cancel)})
 		require.ErrorIs(t, err, host.ErrStopped)
 	})
-	t.Run("other files are refused", func(t *testing.T) {
+	t.Run("other files are rejected", func(t *testing.T) {
 		_, err := host.New(t.Context(), code[:len(code)/2], cache)
 		require.ErrorContains(t, err, "host: compile the guest")
 		empty, err := host.New(t.Context(), code[:8], "")

@@ -39,7 +39,7 @@ func compile(_ context.Context, guest []byte, cacheDir string) (_ *compiled, err
 	for i, text := range strings.Split(fmt.Sprintf(clockText, tick, startTime, epoch), "\n\n") {
 		c.clock[i] = must(wasmtime.NewModule(c.engine, must(wasmtime.Wat2Wasm(text))))
 	}
-	// The cache has 16 files at most. Each begins with a checksum of the guest and the machine code. Wasmtime itself refuses
+	// The cache has 16 files at most. Each begins with a checksum of the guest and the machine code. Wasmtime itself rejects
 	// the code of another version or another processor.
 	id := sha256.Sum256(guest)
 	path := filepath.Join(cacheDir, fmt.Sprintf("%x.cwasm", id[0]%16))
@@ -93,11 +93,11 @@ func (c *compiled) run(_ context.Context, s *system) (err error) {
 			}
 			return nil, wasmtime.NewTrap(errEnded.Error())
 		}
-		answer := wasmtime.NewFunc(store, f.Type().FuncType(), call)
+		response := wasmtime.NewFunc(store, f.Type().FuncType(), call)
 		if name == "clock_time_get" {
-			slowClock, answer = answer, standIn.GetFunc(store, "read")
+			slowClock, response = response, standIn.GetFunc(store, "read")
 		}
-		imports = append(imports, answer)
+		imports = append(imports, response)
 	}
 	instance := must(wasmtime.NewInstance(store, c.module, imports))
 	exported := instance.GetExport(store, "memory").Memory()

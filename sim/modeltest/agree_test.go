@@ -32,10 +32,10 @@ func TestProp_ModelAnswersAsTheEngineDoes(t *testing.T) {
 		require.True(t, unnamed(k) || elsewhere || happened[k.String()] > 0, "no %v in all the worlds", k)
 	}
 	for r := history.ReasonSessionUnknown; r != 0; r++ {
-		require.True(t, unnamed(r) || r >= history.ReasonForbidden || happened[r.String()] > 0, "nothing was refused for %v", r)
+		require.True(t, unnamed(r) || r >= history.ReasonForbidden || happened[r.String()] > 0, "nothing was rejected for %v", r)
 	}
 	for r := history.ReasonDeadlock; r <= history.ReasonNamespaceRules; r++ {
-		require.Positive(t, happened[r.String()], "nothing was refused for %v", r)
+		require.Positive(t, happened[r.String()], "nothing was rejected for %v", r)
 	}
 	require.Positive(t, happened[history.ChangeRulesSet.String()])
 	require.Positive(t, happened["epoch"])
@@ -75,7 +75,7 @@ func historyLimits(l engine.Limits) history.Limits {
 	}
 }
 
-// mix says what else a log has: one request in acls changes rights, one command in leases concerns a lease, and one in keys
+// mix says what else a log has: one request in acls changes permissions, one command in leases concerns a lease, and one in keys
 // concerns keys. One request in moves is that of a mover. 0 means none.
 type mix struct{ acls, leases, keys, moves int }
 

@@ -41,7 +41,7 @@ func (w *world) nonsense(p *person) engine.Command {
 	case 12, 13:
 		return &engine.SetValue{
 			Request: r, Path: w.oddPath(), Token: engine.Token(w.rng.IntN(20)), Data: strings.Repeat("x", pick(w, 0, 1, 4096, 4097)),
-			Checked: w.chance(2), Version: engine.Version(w.rng.IntN(2)), GoesWithGrant: w.chance(2),
+			Checked: w.chance(2), Version: engine.Version(w.rng.IntN(2)), Ephemeral: w.chance(2),
 		}
 	case 8:
 		return &engine.Convert{
@@ -68,7 +68,7 @@ func (w *world) nonsense(p *person) engine.Command {
 	case 5:
 		return &engine.Cancel{Request: r, Target: pick(w, 0, r.Sequence, r.Sequence+70, 1<<63)}
 	case 6:
-		return &engine.Silent{Term: w.someTerm(), Session: engine.SessionID(w.rng.IntN(12)), Observed: pick(w, 0, -1, 25*time.Hour)}
+		return &engine.Unresponsive{Term: w.someTerm(), Session: engine.SessionID(w.rng.IntN(12)), Observed: pick(w, 0, -1, 25*time.Hour)}
 	default:
 		return &engine.BecomeLeader{Node: pick(w, "", "n1", strings.Repeat("n", 129)), Term: w.someTerm()}
 	}

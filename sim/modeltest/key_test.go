@@ -68,15 +68,15 @@ func (w *world) spoilKeys(c *engine.ChangeKeys, k *engine.KeyChange) {
 	)()
 }
 
-// dryRunAgrees compares the answers that need no log entry.
+// dryRunAgrees compares the responses that need no log entry.
 func dryRunAgrees(t *testing.T, where string, c *engine.ChangeKeys, e *engine.Engine, m *model.Service) {
 	t.Helper()
 	if engine.Check(c, engine.DefaultLimits()) != nil {
 		return
 	}
 	var want history.Result
-	if answer, needsLog := e.DryRun(c); !needsLog {
-		want = historyconv.To[history.Result](answer)
+	if response, needsLog := e.DryRun(c); !needsLog {
+		want = historyconv.To[history.Result](response)
 	}
 	want.Detail = ""
 	require.Equal(t, want, m.ReadKeys(new(historyconv.To[history.Command](engine.Command(c)))), where)

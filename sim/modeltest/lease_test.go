@@ -15,7 +15,7 @@ import (
 // caller asks for one lease.
 type caller struct {
 	engine.AcquireLease
-	// token is 0 until an answer has had the grant.
+	// token is 0 until a response has had the grant.
 	token engine.Token
 }
 
@@ -90,7 +90,7 @@ func (w *world) spoil(c *engine.AcquireLease) {
 	)()
 }
 
-// noteLease passes an answer to its caller.
+// noteLease passes a response to its caller.
 func (w *world) noteLease(c engine.Command, r *engine.Leased) {
 	if asked, is := c.(*engine.AcquireLease); is {
 		i := slices.IndexFunc(w.callers, func(c *caller) bool { return c.SecretHash == asked.SecretHash })
@@ -114,7 +114,7 @@ func TestProp_ModelKnowsTheSameLeases(t *testing.T) {
 		},
 		"extend-lease ":    {"leased", "invalid", "lease-unknown", "lease-ended", "not-holder", "revoked", "forbidden"},
 		"release-lease ":   {"done", "invalid", "lease-unknown", "lease-ended", "not-holder", "forbidden", "resource-exhausted"},
-		"lease ended for ": {"released", "hold-ended", "abandoned", "broken", "wounded", "forbidden"},
+		"lease ended for ": {"released", "hold-expired", "abandoned", "broken", "wounded", "forbidden"},
 		"limit ":           {"waiting leases of one principal"},
 		"":                 {"wait-ended for abandoned", "grant-ended for abandoned", "epoch"},
 	} {

@@ -42,7 +42,7 @@ func (w *world) move(r engine.Request) engine.Command {
 	case n < 12:
 		return w.copyValues(r, table)
 	case n < 13 || n < 17 && d.Number != 0:
-		return &engine.GiveRange{Request: r, Number: pick(w, d.Number, d.Number, d.Number, w.recentToken())}
+		return &engine.TransferRange{Request: r, Number: pick(w, d.Number, d.Number, d.Number, w.recentToken())}
 	case d.Number == 0 || w.chance(3):
 		d = engine.Draining{Range: w.someRange(table), To: pick(w, table.Clusters...).Name, Number: pick(w, 0, 0, 0, w.recentToken())}
 	}
@@ -124,16 +124,16 @@ func TestProp_ModelKnowsTheSameRoutes(t *testing.T) {
 	for seed := range uint64(80) {
 		agree(t, 40_000+seed, mix{acls: []int{0, 0, 0, 20}[seed%4], leases: 12, keys: 12, moves: 3}, happened)
 	}
-	for commands, answers := range map[string]string{
-		"acquire acquire-lease change-keys":                                 "moved moving apart spread",
-		"set-value revoke spread":                                           "moved moving",
-		"init-routes set-clusters set-routes spread copy-values give-range": "done routes",
+	for commands, responses := range map[string]string{
+		"acquire acquire-lease change-keys":                                     "moved moving apart spread",
+		"set-value revoke spread":                                               "moved moving",
+		"init-routes set-clusters set-routes spread copy-values transfer-range": "done routes",
 		"copy-values": "resource-exhausted invalid",
 		"drain":       "drained routes invalid forbidden",
 	} {
 		for command := range strings.FieldsSeq(commands) {
-			for answer := range strings.FieldsSeq(answers) {
-				assert.Positive(t, happened[command+" "+answer], "never happened: %s %s", command, answer)
+			for response := range strings.FieldsSeq(responses) {
+				assert.Positive(t, happened[command+" "+response], "never happened: %s %s", command, response)
 			}
 		}
 	}

@@ -143,7 +143,7 @@ func (w *world) command() engine.Command {
 			Principal: w.principalOf(p), Label: pick(w, "", "l"), Outers: w.outers(),
 		}
 	case n < 19:
-		return &engine.Silent{Term: w.someTerm(), Session: p.session, Observed: time.Duration(1 + w.rng.Int64N(int64(4*time.Second)))}
+		return &engine.Unresponsive{Term: w.someTerm(), Session: p.session, Observed: time.Duration(1 + w.rng.Int64N(int64(4*time.Second)))}
 	case n < 22:
 		return &engine.Alive{Term: w.someTerm(), Session: p.session}
 	case n < 24:
@@ -235,10 +235,10 @@ func (w *world) request(p *person) engine.Command {
 func (w *world) hoard(p *person, r engine.Request) engine.Command {
 	if w.acl == 0 {
 		return &engine.SetACL{Request: r, List: authz.List{Rules: []authz.Rule{
-			{Principal: "p0", Path: "/", Verbs: authz.Admin},
-			{Principal: "*", Path: "/a", Verbs: authz.Admin},
-			{Principal: "p1", Path: "/p1", Verbs: authz.Admin},
-			{Principal: "p2", Path: "/p2", Verbs: authz.Admin},
+			{Principal: "p0", Path: "/", Permissions: authz.Admin},
+			{Principal: "*", Path: "/a", Permissions: authz.Admin},
+			{Principal: "p1", Path: "/p1", Permissions: authz.Admin},
+			{Principal: "p2", Path: "/p2", Permissions: authz.Admin},
 		}}}
 	}
 	path := fmt.Sprintf("/%s/%d", w.principalOf(p), w.rng.IntN(60))
@@ -303,7 +303,7 @@ func (w *world) setValue(r engine.Request) engine.Command {
 	if len(w.tokens) > 0 && !w.chance(3) {
 		h := pick(w, w.tokens...)
 		c.Path, c.Token = h.path, h.token
-		c.GoesWithGrant = c.Data != "" && w.chance(2)
+		c.Ephemeral = c.Data != "" && w.chance(2)
 	}
 	if w.chance(3) {
 		c.Checked, c.Version = true, w.versions[c.Path]

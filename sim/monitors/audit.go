@@ -15,14 +15,14 @@ var actions = map[history.ChangeKind][]audit.Action{
 	history.ChangeGranted: {audit.Granted}, history.ChangeConverted: {audit.Converted},
 	history.ChangeRevoking: {audit.Revoking}, history.ChangeLeftBehind: {audit.LeftLocked},
 	history.ChangeValueSet: {audit.ValueSet}, history.ChangeValueCleared: {audit.ValueCleared},
-	history.ChangeRulesSet: {audit.PolicySet}, history.ChangeACLSet: {audit.RightsSet}, history.ChangeRoutesSet: {audit.RoutesSet},
+	history.ChangeRulesSet: {audit.PolicySet}, history.ChangeACLSet: {audit.PermissionsSet}, history.ChangeRoutesSet: {audit.RoutesSet},
 	history.ChangeGrantEnded: {audit.Released, audit.Revoked}, // a holder may release because it was asked to
 	history.ChangeQueued:     {audit.LeaseQueued},             // only that of a lease
 }
 
 // endings says what an audit log calls the end of a grant that its holder has not ended.
 var endings = map[history.EndReason]audit.Action{
-	history.EndSessionExpired: audit.Expired, history.EndHoldEnded: audit.Expired, history.EndAbandoned: audit.Expired,
+	history.EndSessionExpired: audit.Expired, history.EndHoldExpired: audit.Expired, history.EndAbandoned: audit.Expired,
 	history.EndRevoked: audit.Revoked, history.EndWounded: audit.Revoked, history.EndBroken: audit.Broken,
 }
 
@@ -49,22 +49,22 @@ func (i *Checker) Logged(epoch uint64, e history.Entry) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	leases, enders := map[uint64]bool{}, keyDeleters(e)
-	leaseRefused := false
+	leaseRejected := false
 	for n, c := range e.Commands {
-		if c.Kind == history.CommandAcquireLease && e.Results[n].Kind == history.ResultRefused {
-			leaseRefused = true
+		if c.Kind == history.CommandAcquireLease && e.Results[n].Kind == history.ResultRejected {
+			leaseRejected = true
 		}
 		if e.Results[n].Kind == history.ResultLeased {
 			leases[e.Results[n].Session] = true
 		}
-		if (c.Kind == history.CommandOpenSession || c.Kind == history.CommandAcquireLease) && e.Results[n].Kind != history.ResultRefused {
+		if (c.Kind == history.CommandOpenSession || c.Kind == history.CommandAcquireLease) && e.Results[n].Kind != history.ResultRejected {
 			i.audits.principals[e.Results[n].Session] = c.Principal
 		}
 	}
 	for _, c := range e.Changes {
-		// A lease that closes a deadlock is queued and then refused, so no result has its number.
+		// A lease that closes a deadlock is queued and then rejected, so no result has its number.
 		_, known := i.audits.principals[c.Session]
-		isLease := leases[c.Session] || leaseRefused && !known
+		isLease := leases[c.Session] || leaseRejected && !known
 		if actions[c.Kind] != nil && (c.Kind != history.ChangeQueued || isLease) {
 			i.audits.due = append(i.audits.due, dueRecord{c, epoch, enders[c.Token]})
 		}

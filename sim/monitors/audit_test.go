@@ -21,7 +21,7 @@ func audited() (*Checker, []audit.Record) {
 	i.Logged(1, history.Entry{Changes: []history.Change{
 		{Position: at(3), Kind: history.ChangeQueued, Session: 7, Path: "/a"},
 		{Position: at(4), Kind: history.ChangeGranted, Session: 7, Path: "/a", Token: 9},
-		{Position: at(5), Kind: history.ChangeGrantEnded, Session: 7, Path: "/a", Token: 9, Reason: history.EndHoldEnded},
+		{Position: at(5), Kind: history.ChangeGrantEnded, Session: 7, Path: "/a", Token: 9, Reason: history.EndHoldExpired},
 	}})
 	record := func(index uint64, action audit.Action, path string, token uint64) audit.Record {
 		at := audit.Position{Epoch: 1, Index: index, N: 1}
@@ -84,13 +84,13 @@ func TestOnlyItsOwnPrincipalDropsAKey(t *testing.T) {
 	}
 }
 
-// A lease that closes a deadlock is queued and refused by one command.
-func TestRefusedLeaseWasQueued(t *testing.T) {
+// A lease that closes a deadlock is queued and rejected by one command.
+func TestRejectedLeaseWasQueued(t *testing.T) {
 	for _, recorded := range []bool{true, false} {
 		i := New()
 		i.Logged(0, history.Entry{
 			Commands: []history.Command{{Kind: history.CommandAcquireLease}},
-			Results:  []history.Result{{Kind: history.ResultRefused}},
+			Results:  []history.Result{{Kind: history.ResultRejected}},
 			Changes:  []history.Change{{Kind: history.ChangeQueued, Session: 20, Path: "/a"}},
 		})
 		if recorded {

@@ -18,8 +18,8 @@ const (
 	lateHalt = 1500 * time.Millisecond
 	// followWithin is how long a node may take to act on a configuration. It includes a dial that was under way.
 	followWithin = 4 * time.Second
-	// Pauses that double from 20 ms let about ten dials begin within refusalsWithin. They start anew when a node forms or joins its cluster.
-	maxRefusals, refusalsWithin = 40, 4 * time.Second
+	// Pauses that double from 20 ms let about ten dials begin within rejectionsWithin. They start anew when a node forms or joins its cluster.
+	maxRejections, rejectionsWithin = 40, 4 * time.Second
 )
 
 // deadlines measures the time that a process has had for its duties.
@@ -91,10 +91,11 @@ func (i *Checker) checkDial(n *raftNode, end StreamEnd) {
 	}
 }
 
-// refused checks a node whose introduction another one has refused.
-func (i *Checker) refused(n *raftNode, peer string) {
+// rejected checks a node whose introduction another one has rejected.
+func (i *Checker) rejected(n *raftNode, peer string) {
 	now := i.now()
-	recent := slices.DeleteFunc(n.refusals[peer], func(at time.Duration) bool { return now-at > refusalsWithin })
-	i.require(dialsBackOff, len(recent) < maxRefusals, "%s dials %s after %d refusals within %v", n.name, peer, len(recent), refusalsWithin)
-	n.refusals[peer] = append(recent, now)
+	recent := slices.DeleteFunc(n.rejections[peer], func(at time.Duration) bool { return now-at > rejectionsWithin })
+	i.require(dialsBackOff, len(recent) < maxRejections, "%s dials %s after %d rejections within %v", n.name, peer, len(recent),
+		rejectionsWithin)
+	n.rejections[peer] = append(recent, now)
 }

@@ -17,13 +17,13 @@ var (
 	clustersShareNoDisk      = newRule("ClustersShareNoDisk")
 	introductionComesFirst   = newRule("IntroductionComesFirst")
 	removedNodesStayOut      = newRule("RemovedNodesStayOut")
-	refusedDisksAreMute      = newRule("RefusedDisksAreMute")
+	rejectedDisksAreMute     = newRule("RejectedDisksAreMute")
 	oldCopiesStayOut         = newRule("OldCopiesStayOut")
 	memoriesLast             = newRule("MemoriesLast")
 	returningNodesWait       = newRule("ReturningNodesWait")
 	returningNodesAbstain    = newRule("ReturningNodesAbstain")
 	returningNodesKeepTheLog = newRule("ReturningNodesKeepTheLog")
-	strangersNeedAWitness    = newRule("StrangersNeedAWitness")
+	unknownNodesNeedAWitness = newRule("UnknownNodesNeedAWitness")
 )
 
 // waitForAllVoters is how long a new process waits for all voters: two seconds on the fastest clock of any scene.
@@ -59,8 +59,8 @@ type acquaintances struct {
 	// returning means that the process, which began at opened, found data on its disk.
 	returning bool
 	opened    time.Duration
-	// takesPart is set when the process first uses a connection. heardTerms, heardEnds and heardMembers do not change afterwards.
-	takesPart bool
+	// hasJoined is set when the process first uses a connection. heardTerms, heardEnds and heardMembers do not change afterwards.
+	hasJoined bool
 	// met has the introduction on each connection. heardTerms has the lowest term in those of each node, heardEnds the oldest end of
 	// its log, and heardMembers their configurations.
 	met          map[uint64]*meeting
@@ -69,12 +69,12 @@ type acquaintances struct {
 	heardMembers []*memberList
 	// witnessed has the nodes that another one has named as members.
 	witnessed map[string]bool
-	// refusals has the times at which each node has refused this one, since either has last accepted the other.
-	refusals map[string][]time.Duration
+	// rejections has the times at which each node has rejected this one, since either has last accepted the other.
+	rejections map[string][]time.Duration
 
-	// answered has raftRules.replies at the last reply of each node, and versions the cluster version that it supports.
-	answered map[string]uint64
-	versions map[string]uint32
+	// responded has raftRules.replies at the last reply of each node, and versions the cluster version that it supports.
+	responded map[string]uint64
+	versions  map[string]uint32
 }
 
 // meeting is the introduction of another node, with what this one knew when it read it.
@@ -91,8 +91,8 @@ type meeting struct {
 func (a *acquaintances) init(now time.Duration, hasData bool) {
 	*a = acquaintances{
 		returning: hasData, opened: now, recorded: map[string]uint64{}, met: map[uint64]*meeting{},
-		heardTerms: map[string]uint64{}, answered: map[string]uint64{}, versions: map[string]uint32{},
-		refusals: map[string][]time.Duration{}, heardEnds: map[string]place{}, witnessed: map[string]bool{},
+		heardTerms: map[string]uint64{}, responded: map[string]uint64{}, versions: map[string]uint32{},
+		rejections: map[string][]time.Duration{}, heardEnds: map[string]place{}, witnessed: map[string]bool{},
 	}
 }
 
@@ -166,7 +166,7 @@ func (n *raftNode) readsIntroduction(end StreamEnd, intro *lockstepv1.Introducti
 	for _, m := range intro.GetMembers() {
 		n.witnessed[m.GetNode()] = n.witnessed[m.GetNode()] || m.GetNode() != peer
 	}
-	if intro.GetClusterId() != "" && intro.GetClusterId() != n.identity.Cluster || n.takesPart {
+	if intro.GetClusterId() != "" && intro.GetClusterId() != n.identity.Cluster || n.hasJoined {
 		return
 	}
 	if term, heard := n.heardTerms[peer]; !heard || intro.GetTerm() < term {
@@ -202,16 +202,16 @@ func (i *Checker) usesConnection(n *raftNode, end StreamEnd) {
 	i.require(removedNodesStayOut, listed >= max(m.agreed, 1),
 		"%s talks to %s with the disk %s, which no configuration from entry %d on admits", n.name, peer, disk, m.agreed)
 	if n.returning {
-		i.require(strangersNeedAWitness, m.known || n.knows(peer) || n.witnessed[peer],
+		i.require(unknownNodesNeedAWitness, m.known || n.knows(peer) || n.witnessed[peer],
 			"%s talks to %s, which neither its log nor a third node has named as a member", n.name, peer)
 	}
 	current := disk != m.memory.Disk || start > m.memory.Start || start == m.memory.Start && m.intro.GetProcess() == m.memory.Process
-	i.require(refusedDisksAreMute, current, "%s talks to start %d of %s, but remembers another process at %d",
+	i.require(rejectedDisksAreMute, current, "%s talks to start %d of %s, but remembers another process at %d",
 		n.name, start, peer, m.memory.Start)
-	i.require(refusedDisksAreMute, n.recorded[disk] >= start, "%s talks to start %d of %s before it has stored that", n.name, start, peer)
+	i.require(rejectedDisksAreMute, n.recorded[disk] >= start, "%s talks to start %d of %s before it has stored that", n.name, start, peer)
 	i.checkOwnDisk(n, peer, m.intro.GetMemory())
-	if !n.takesPart {
-		n.takesPart = true
+	if !n.hasJoined {
+		n.hasJoined = true
 		i.checkReturn(n)
 	}
 }
@@ -225,7 +225,7 @@ func (n *raftNode) knows(node string) bool {
 // checkOwnDisk checks that a node goes on only if its disk has all that another node remembers of it.
 func (i *Checker) checkOwnDisk(n *raftNode, peer string, m *lockstepv1.DiskMemory) {
 	if m.GetDisk() == n.identity.Disk {
-		i.require(refusedDisksAreMute, m.GetStart() <= n.identity.Start && m.GetTerm() <= n.term && m.GetIndex() <= n.end().index,
+		i.require(rejectedDisksAreMute, m.GetStart() <= n.identity.Start && m.GetTerm() <= n.term && m.GetIndex() <= n.end().index,
 			"%s goes on, although %s remembers more of its disk: start %d, term %d, entry %d", n.name, peer, m.GetStart(), m.GetTerm(), m.GetIndex())
 	}
 }

@@ -25,7 +25,7 @@ type Idleness struct {
 	// limits has the idle values as idle.txt states them, and units the values of their units.
 	limits map[string]string
 	units  map[string]int
-	// skipped has the patterns of what is not measured, and skips caches the answer for each name.
+	// skipped has the patterns of what is not measured, and skips caches the response for each name.
 	skipped []string
 	skips   map[string]bool
 	// excess has, for each series, the values that were too high in all its samples.
@@ -108,8 +108,8 @@ func (d *Idleness) Sample(t *Transport, kind string, measure func() leakcheck.Co
 	return len(counts) == 0
 }
 
-// Judge reports the values that have never been idle. when describes the state of the cluster.
-func (d *Idleness) Judge(when string) {
+// Check reports the values that have never been idle. when describes the state of the cluster.
+func (d *Idleness) Check(when string) {
 	var leaks []string
 	for s, counts := range d.excess {
 		for name, n := range counts {

@@ -94,7 +94,7 @@ func (i *Checker) checkReplacement(leader *raftNode, successor raftMember, next 
 	for began.previous != nil && began.previous.find(is.node).replaces == old.node {
 		began = began.previous
 	}
-	i.require(replacementsDoNotWeaken, leader.answered[old.node] > began.replies,
+	i.require(replacementsDoNotWeaken, leader.responded[old.node] > began.replies,
 		"entry %d gives %s a vote beside %s, which has not answered since entry %d", next.index, is.node, old.node, began.index)
 }
 
@@ -103,10 +103,10 @@ func (i *Checker) checkLossOfVote(leader *raftNode, loser raftMember, next *memb
 	if loser.joining {
 		return // its disk is lost
 	}
-	answers := func(node string) bool {
-		return node == leader.name || leader.answered[node] > i.raft.removals[loser.node]
+	responses := func(node string) bool {
+		return node == leader.name || leader.responded[node] > i.raft.removals[loser.node]
 	}
-	i.require(somebodyCanLead, next.majority(answers),
+	i.require(somebodyCanLead, next.majority(responses),
 		"%s removes %s in entry %d, although no majority of the others has answered since the request", leader.name, loser.node, next.index)
 }
 

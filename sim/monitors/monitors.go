@@ -25,9 +25,9 @@ type Report struct {
 
 // Checker observes the nodes of one run from within. Its methods may be called from any goroutine.
 type Checker struct {
-	// silent contains the oracles that are switched off, which shows what each oracle is needed
+	// disabled contains the oracles that are switched off, which shows what each oracle is needed
 	// for.
-	silent map[string]bool
+	disabled map[string]bool
 	// events returns the number of events in the history.
 	events func() uint64
 	// now returns true time.
@@ -54,12 +54,12 @@ type Checker struct {
 
 // New returns a Checker with the named oracles switched off.
 func New(silent ...string) *Checker {
-	i := &Checker{silent: map[string]bool{}, events: func() uint64 { return 0 }, report: Report{Checks: map[string]uint64{}}}
+	i := &Checker{disabled: map[string]bool{}, events: func() uint64 { return 0 }, report: Report{Checks: map[string]uint64{}}}
 	i.report.Rules = map[string]uint64{}
 	i.violations = map[string]int{}
 	i.now = func() time.Duration { return 0 }
 	for _, name := range silent {
-		i.silent[name] = true
+		i.disabled[name] = true
 	}
 	i.hash.digests = map[moment]seenDigest{}
 	i.audits = audits{principals: map[uint64]string{}, next: map[string]int{}}
@@ -74,7 +74,7 @@ func (i *Checker) Another() *Checker {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	other := New()
-	other.silent = i.silent
+	other.disabled = i.disabled
 	other.events = i.events
 	other.now = i.now
 	other.nodes = i.nodes
@@ -118,14 +118,14 @@ func (i *Checker) Report() Report {
 
 // checked counts a comparison. The caller holds mu.
 func (i *Checker) checked(oracle string) {
-	if !i.silent[oracle] {
+	if !i.disabled[oracle] {
 		i.report.Checks[oracle]++
 	}
 }
 
 // found records a violation. The caller holds mu.
 func (i *Checker) found(oracle, rule, format string, args ...any) {
-	if i.silent[oracle] || i.violations[rule] >= maxFindings {
+	if i.disabled[oracle] || i.violations[rule] >= maxFindings {
 		return
 	}
 	i.violations[rule]++

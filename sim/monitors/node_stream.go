@@ -75,9 +75,9 @@ func (s *nodeStream) welcome(payload []byte) {
 	switch peer := s.end.PeerIdentity.Node; {
 	case s.hello.GetIntroduction().GetDisk() == "":
 	case welcome.GetProblem() == nil:
-		delete(s.node.refusals, peer)
+		delete(s.node.rejections, peer)
 	case s.end.Opener:
-		s.checker.refused(s.node, peer)
+		s.checker.rejected(s.node, peer)
 	}
 	if !s.end.Opener && welcome.GetProblem() == nil && !onlyAsks {
 		s.checker.usesConnection(s.node, s.end)
@@ -120,7 +120,7 @@ func (s *nodeStream) peerReply(payload []byte) {
 	}
 	n, peer := s.node, s.end.PeerIdentity.Node
 	s.checker.raft.replies++
-	n.answered[peer] = s.checker.raft.replies
+	n.responded[peer] = s.checker.raft.replies
 	if abilities := reply.GetAbilities(); abilities != nil {
 		n.versions[peer] = max(n.versions[peer], abilities.GetMaxClusterVersion())
 	}

@@ -3,7 +3,7 @@ package monitors
 // The rules of Raft's requests and replies.
 var (
 	termIsDurable          = newRule("TermIsDurable")
-	oldTermsAreRefused     = newRule("OldTermsAreRefused")
+	oldTermsAreRejected    = newRule("OldTermsAreRejected")
 	confirmedIsDurable     = newRule("ConfirmedIsDurable")
 	onlyCommandsLeaveEarly = newRule("OnlyCommandsLeaveEarly")
 	commitWithinTheAppend  = newRule("CommitWithinTheAppend")
@@ -55,12 +55,12 @@ func (n *raftNode) readsRequest(request raftMessage) raftCall {
 
 func (i *Checker) sendsReply(n *raftNode, to string, call raftCall, reply raftMessage) {
 	if call.afterSnapshot && call.previous == n.snapshot && call.term == n.term {
-		i.require(snapshotProvesItsEnd, reply.success, "%s refuses an append after %v, where its snapshot ends", n.name, n.snapshot)
+		i.require(snapshotProvesItsEnd, reply.success, "%s rejects an append after %v, where its snapshot ends", n.name, n.snapshot)
 	}
 	if !reply.success {
 		return
 	}
-	i.require(oldTermsAreRefused, !call.stale, "%s is in term %d, and accepts a request of %s for term %d", n.name, n.term, to, call.term)
+	i.require(oldTermsAreRejected, !call.stale, "%s is in term %d, and accepts a request of %s for term %d", n.name, n.term, to, call.term)
 	switch call.kind {
 	case raftAppend:
 		i.checkTerm(n, call.term)

@@ -38,15 +38,15 @@ func (w *wire) checkSent(h frameHeader, f *flow) {
 	if s == nil || h.kind != frameData {
 		return
 	}
-	w.require(heartbeatsPassData, w.hasRoom(s), "stream %d sends although %d bytes wait for the kernel", int(f.id), int(w.backlog.Int()))
+	w.require(heartbeatsPassData, w.hasCapacity(s), "stream %d sends although %d bytes wait for the kernel", int(f.id), int(w.backlog.Int()))
 	if !f.in.ended && !f.in.reset { // all credit that is due travels before this frame
 		w.require(creditComesBack, 2*(f.in.granted-s.reads.bytes) >= w.window,
 			"the window of stream %d has shrunk from %d to %d bytes", int(f.id), w.window, f.in.granted-s.reads.bytes)
 	}
 }
 
-// hasRoom reports whether the queue of the socket is short enough for a stream.
-func (w *wire) hasRoom(s *checkedStream) bool {
+// hasCapacity reports whether the queue of the socket is short enough for a stream.
+func (w *wire) hasCapacity(s *checkedStream) bool {
 	const urgentBacklog = 64 << 10
 	if s.Purpose() == transport.PurposeHeartbeat {
 		return w.backlog.Int() < urgentBacklog
@@ -70,7 +70,7 @@ func (w *wire) inspectStream(s *checkedStream) {
 		w.require(noCallStalls, drained, "the reader of stream %d waits, although data, the end or a reset has arrived", id)
 	}
 	if s.writes.waiting > 0 {
-		mustWait := f.out.credit() == 0 && f.out.blocked || !w.hasRoom(s)
+		mustWait := f.out.credit() == 0 && f.out.blocked || !w.hasCapacity(s)
 		w.require(noCallStalls, mustWait && !f.in.reset,
 			"the writer of stream %d waits with a credit of %d bytes, without asking for more, or after a reset", id, f.out.credit())
 	}

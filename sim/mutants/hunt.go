@@ -49,8 +49,8 @@ type Config struct {
 //
 // Hunt calls progress for each catch, never concurrently. If a run cannot start or ctx is canceled,
 // it returns the error along with the results so far.
-func Hunt(ctx context.Context, cfg Config, play swarm.Play, progress func(Result)) (Report, error) {
-	h := &hunter{cfg: cfg, play: play, progress: progress, caught: map[string]Result{}, broken: map[string]string{}}
+func Hunt(ctx context.Context, cfg Config, play swarm.Simulate, progress func(Result)) (Report, error) {
+	h := &hunter{cfg: cfg, simulate: play, progress: progress, caught: map[string]Result{}, broken: map[string]string{}}
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.SetLimit(cfg.Workers)
 	var canceled error
@@ -60,7 +60,7 @@ func Hunt(ctx context.Context, cfg Config, play swarm.Play, progress func(Result
 		if len(pending) == 0 || canceled != nil {
 			break
 		}
-		a.baseline = sync.OnceValues(func() (*checker.Judged, error) { return h.run(ctx, a, nil) })
+		a.baseline = sync.OnceValues(func() (*checker.Result, error) { return h.run(ctx, a, nil) })
 		size := groupSize
 		if a.round > soloRound && len(pending) <= soloMutants {
 			size = 1
@@ -79,7 +79,7 @@ func Hunt(ctx context.Context, cfg Config, play swarm.Play, progress func(Result
 
 type hunter struct {
 	cfg      Config
-	play     swarm.Play
+	simulate swarm.Simulate
 	progress func(Result)
 
 	mu     sync.Mutex
@@ -95,7 +95,7 @@ type attempt struct {
 	// round counts the seeds up to this attempt, starting at 1.
 	round int
 	// baseline runs the plan without mutants, at most once.
-	baseline func() (*checker.Judged, error)
+	baseline func() (*checker.Result, error)
 }
 
 func (h *hunter) attempts() iter.Seq[attempt] {
@@ -111,7 +111,7 @@ func (h *hunter) attempts() iter.Seq[attempt] {
 				}
 			}
 			seed = balancer.Choose(seed)
-			if !yield(attempt{plan: recipe.Draw(seed), flags: fmt.Sprintf("--seed %d", seed), round: i + 1}) {
+			if !yield(attempt{plan: recipe.Generate(seed), flags: fmt.Sprintf("--seed %d", seed), round: i + 1}) {
 				return
 			}
 		}
@@ -154,7 +154,7 @@ func (h *hunter) try(ctx context.Context, a attempt, group []catalog.Mutant) err
 }
 
 // confirm records a catch if j, a run with only m enabled, fails m's check because of m.
-func (h *hunter) confirm(a attempt, m catalog.Mutant, j *checker.Judged) error {
+func (h *hunter) confirm(a attempt, m catalog.Mutant, j *checker.Result) error {
 	finding := violation(j, m.Check)
 	if finding == "" {
 		return nil
@@ -176,16 +176,16 @@ func (h *hunter) confirm(a attempt, m catalog.Mutant, j *checker.Judged) error {
 	return nil
 }
 
-func (h *hunter) run(ctx context.Context, a attempt, group []catalog.Mutant) (*checker.Judged, error) {
+func (h *hunter) run(ctx context.Context, a attempt, group []catalog.Mutant) (*checker.Result, error) {
 	opts := checker.Options{AllowSmall: true, Timeout: h.cfg.Timeout}
 	for _, m := range group {
 		opts.Mutants = append(opts.Mutants, m.Name)
 	}
-	return h.play(ctx, a.plan, opts)
+	return h.simulate(ctx, a.plan, opts)
 }
 
 // violation returns the first violation that the named rule or oracle found in a run, or "".
-func violation(j *checker.Judged, check string) string {
+func violation(j *checker.Result, check string) string {
 	for _, f := range j.Findings {
 		if !f.Undecided && (f.Oracle == check || f.Rule == check) {
 			return f.String()

@@ -21,15 +21,15 @@ import (
 // simulator is a fake that derives a run's findings from its schedule seed and its enabled mutants.
 type simulator func(schedule uint64, enabled []string) checker.Finding
 
-func (s simulator) play(_ context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
+func (s simulator) simulate(_ context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 	f := s(p.Seed, opts.Mutants)
 	switch f.Oracle {
 	case "":
-		return &checker.Judged{Verdict: checker.OK}, nil
+		return &checker.Result{Verdict: checker.OK}, nil
 	case checker.Program:
-		return &checker.Judged{Verdict: checker.Crash, Findings: []checker.Finding{f}}, nil
+		return &checker.Result{Verdict: checker.Crash, Findings: []checker.Finding{f}}, nil
 	}
-	return &checker.Judged{Verdict: checker.Safety, Findings: []checker.Finding{f}}, nil
+	return &checker.Result{Verdict: checker.Safety, Findings: []checker.Finding{f}}, nil
 }
 
 func testConfig() Config {
@@ -64,7 +64,7 @@ func TestHuntAttributesFindings(t *testing.T) {
 			cfg := testConfig()
 			cfg.Workers = 1
 			sim := simulator(func(_ uint64, enabled []string) checker.Finding { return c.findings[strings.Join(enabled, "")] })
-			report, err := Hunt(t.Context(), cfg, sim.play, func(Result) {})
+			report, err := Hunt(t.Context(), cfg, sim.simulate, func(Result) {})
 			require.NoError(t, err)
 			assert.Equal(t, c.survivors, report.Survivors())
 			assert.Equal(t, c.findings[""].Oracle != "", len(report.Broken) > 0)
@@ -81,7 +81,7 @@ func TestHuntSeparatesMutantsThatCancelOut(t *testing.T) {
 	})
 	cfg := testConfig()
 	cfg.Seeds = make([]uint64, soloRound+1)
-	report, err := Hunt(t.Context(), cfg, sim.play, func(Result) {})
+	report, err := Hunt(t.Context(), cfg, sim.simulate, func(Result) {})
 	require.NoError(t, err)
 	assert.Equal(t, []string{"a"}, report.Survivors())
 }
@@ -94,7 +94,7 @@ func TestHuntReportsTheFailingRun(t *testing.T) {
 		return checker.Finding{}
 	})
 	var out strings.Builder
-	report, err := Hunt(t.Context(), testConfig(), sim.play, func(r Result) { fmt.Fprintln(&out, r) })
+	report, err := Hunt(t.Context(), testConfig(), sim.simulate, func(r Result) { fmt.Fprintln(&out, r) })
 	require.NoError(t, err)
 	require.NoError(t, report.WriteSummary(&out))
 	assert.Equal(t, "caught  b by fencing in round 3 (--plan stored.plan --schedule 3)\n"+

@@ -66,7 +66,7 @@ func testCheck(program, root, pkg, name string) *Check {
 func seedCheck(program string, seed uint64) *Check {
 	run := func(ctx context.Context, change int, limit cost) (execution, error) {
 		w := &world{process: process{program: program, change: change, limit: limit}}
-		judged, err := checker.Play(ctx, w, swarm.Recipe{}.Draw(seed), checker.Options{})
+		judged, err := checker.Simulate(ctx, w, swarm.Recipe{}.Generate(seed), checker.Options{})
 		switch {
 		case err != nil:
 			return execution{}, err

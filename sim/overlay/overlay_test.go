@@ -24,6 +24,6 @@ func TestRuntimeTableIsFoundOrSaidToBeMissing(t *testing.T) {
 }
 
 func TestBoundsMatchTheCode(t *testing.T) {
-	require.NoError(t, New().WeaveBounds("../..", t.TempDir()))
-	require.ErrorContains(t, New().WeaveBounds(t.TempDir(), t.TempDir()), "adapt chaos/limits")
+	require.NoError(t, New().WeaveLimits("../..", t.TempDir()))
+	require.ErrorContains(t, New().WeaveLimits(t.TempDir(), t.TempDir()), "adapt chaos/limits")
 }

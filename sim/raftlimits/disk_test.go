@@ -125,7 +125,7 @@ func TestU8_PlainPanicsWhenTheTermCannotBeWritten(t *testing.T) {
 }
 
 // TestU8_OursHaltsAndTellsTheTruth checks that no store error reaches Raft, and that the proposer
-// either learns that the outcome is unknown or gets no answer.
+// either learns that the outcome is unknown or gets no response.
 func TestU8_OursHaltsAndTellsTheTruth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newWired(t, 3)

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// U6: VerifyLeader counts every answer that arrives after it was called, whatever request the
-// answer belongs to. The followers answer heartbeats, but the answers are delayed. Another leader
+// U6: VerifyLeader counts every response that arrives after it was called, whatever request the
+// answer belongs to. The followers answer heartbeats, but the responses are delayed. Another leader
 // is elected and commits an entry. Then the old leader calls VerifyLeader, the old answers arrive,
 // and VerifyLeader confirms its leadership. Our wiring numbers its quorum checks: see nodes/group/quorum.
 func TestU6_PlainConfirmsALeaderThatIsNone(t *testing.T) {
@@ -19,7 +19,7 @@ func TestU6_PlainConfirmsALeaderThatIsNone(t *testing.T) {
 		defer c.stop()
 		c.start()
 		n1, n2, n3 := c.nodes["n1"], c.nodes["n2"], c.nodes["n3"]
-		elect, answers := make(chan struct{}), make(chan struct{})
+		elect, responses := make(chan struct{}), make(chan struct{})
 		c.setRule(func(m message) fate {
 			if _, ok := m.request.(*raft.TimeoutNowRequest); ok {
 				return fate{late: elect}
@@ -33,7 +33,7 @@ func TestU6_PlainConfirmsALeaderThatIsNone(t *testing.T) {
 		c.setRule(func(m message) fate {
 			switch {
 			case m.from == "n1" && m.heartbeat():
-				return fate{answerHeld: answers}
+				return fate{responseHeld: responses}
 			case m.from == "n1" || m.to == "n1":
 				return fate{held: never}
 			}
@@ -45,7 +45,7 @@ func TestU6_PlainConfirmsALeaderThatIsNone(t *testing.T) {
 		require.NoError(t, c.leaderOf(n2, n3).apply("newer"))
 		verified := n1.raft.VerifyLeader()
 		synctest.Wait()
-		close(answers)
+		close(responses)
 		require.NoError(t, verified.Error(), "n1 is told that it leads")
 		require.False(t, n1.fsm.has("newer"), "and would serve a read that lacks this")
 		close(never)

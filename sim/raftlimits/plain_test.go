@@ -69,9 +69,9 @@ type fate struct {
 	held <-chan struct{}
 	// late, if set, delays the request until the channel is closed, after the sender has given up.
 	late <-chan struct{}
-	// answerHeld, if set, delays the answer until the channel is closed.
-	answerHeld <-chan struct{}
-	// then is called when the answer exists, before the sender receives it.
+	// responseHeld, if set, delays the response until the channel is closed.
+	responseHeld <-chan struct{}
+	// then is called when the response exists, before the sender receives it.
 	then func()
 }
 
@@ -311,8 +311,8 @@ func (w *wire) pass(m message, call func() error) error {
 	if f.then != nil {
 		f.then()
 	}
-	if f.answerHeld != nil {
-		if err := w.wait(f.answerHeld); err != nil {
+	if f.responseHeld != nil {
+		if err := w.wait(f.responseHeld); err != nil {
 			return err
 		}
 	}
@@ -329,11 +329,11 @@ func (w *wire) wait(until <-chan struct{}) error {
 }
 
 // exchange passes copies, because Raft continues to use its requests and answers.
-func exchange[Q, A any](w *wire, id raft.ServerID, request *Q, answer *A, call func(request *Q, answer *A) error) error {
+func exchange[Q, A any](w *wire, id raft.ServerID, request *Q, response *A, call func(request *Q, response *A) error) error {
 	sent, received := *request, new(A)
 	err := w.pass(message{w.from, string(id), &sent}, func() error { return call(&sent, received) })
 	if err == nil {
-		*answer = *received
+		*response = *received
 	}
 	return err
 }

@@ -17,9 +17,9 @@ const hasty = 200 * time.Millisecond
 // U3: a leader starts two leadership transfers to a node that does not answer, and loses its
 // leadership before that node answers. The second transfer then blocks forever, because the
 // goroutine that would receive its request has ended, and it never resets the transfer flag. When
-// the node is elected again, it refuses every proposal. It is a healthy leader otherwise, so no
+// the node is elected again, it rejects every proposal. It is a healthy leader otherwise, so no
 // other node replaces it.
-func TestU3_PlainLeaderRefusesEverythingForever(t *testing.T) {
+func TestU3_PlainLeaderRejectsEverythingForever(t *testing.T) {
 	c := newPlain(t, 3)
 	c.tune = func(cfg *raft.Config) {
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = hasty, hasty, hasty
@@ -40,7 +40,7 @@ func TestU3_PlainLeaderRefusesEverythingForever(t *testing.T) {
 	c.until("the flag is taken back", func() bool { return n1.apply("more") == nil })
 	second := n1.raft.LeadershipTransferToServer("n2", "n2")
 	//nolint:errorlint // that very one
-	c.until("the flag is set", func() bool { return n1.apply("refused") == raft.ErrLeadershipTransferInProgress })
+	c.until("the flag is set", func() bool { return n1.apply("rejected") == raft.ErrLeadershipTransferInProgress })
 	c.setRule(func(m message) fate {
 		if deaf(m) {
 			return fate{held: release}
@@ -61,7 +61,7 @@ func TestU3_PlainLeaderRefusesEverythingForever(t *testing.T) {
 		return n1.leads()
 	})
 	for begun := mono.Now(); mono.Since(begun) < 5*hasty; mono.Sleep(hasty / 10) {
-		require.ErrorIs(t, n1.apply("refused"), raft.ErrLeadershipTransferInProgress)
+		require.ErrorIs(t, n1.apply("rejected"), raft.ErrLeadershipTransferInProgress)
 		require.True(t, n1.leads(), "and nobody takes its place")
 	}
 }
@@ -91,7 +91,7 @@ func TestU3_OursHaltsAndARestartClearsTheFlag(t *testing.T) {
 	require.Error(t, n1.raft.Transfer(t.Context(), "n2"))
 	c.until("the flag is taken back", func() bool { return n1.propose("more") == nil })
 	go n1.raft.Transfer(t.Context(), "n2") //nolint:errcheck // either way
-	c.until("the flag is set", func() bool { return n1.propose("refused") != nil })
+	c.until("the flag is set", func() bool { return n1.propose("rejected") != nil })
 	c.setRule(func(r request) <-chan struct{} {
 		if deaf(r) {
 			return release
@@ -112,7 +112,7 @@ func TestU3_OursHaltsAndARestartClearsTheFlag(t *testing.T) {
 		return n1.raft.Leading()
 	})
 	for begun := mono.Now(); len(n1.halted) == 0; mono.Sleep(hasty / 10) {
-		n1.raft.Propose([]byte("refused")) // the proposal that halts the node gets no answer
+		n1.raft.Propose([]byte("rejected")) // the proposal that halts the node gets no response
 		require.Less(t, mono.Since(begun), 100*hasty)
 	}
 	require.Contains(t, <-n1.halted, "leadership transfer that does not end")

@@ -41,20 +41,20 @@ func (n *fakeNode) header() raft.RPCHeader {
 
 // standFor asks n3 for its vote.
 func (n *fakeNode) standFor(term, lastIndex, lastTerm uint64) (granted bool, err error) {
-	answer := new(raft.RequestVoteResponse)
+	response := new(raft.RequestVoteResponse)
 	err = n.trans.RequestVote("n3", "n3", &raft.RequestVoteRequest{
 		RPCHeader: n.header(), Term: term, LastLogIndex: lastIndex, LastLogTerm: lastTerm,
-	}, answer)
-	return answer.Granted, err
+	}, response)
+	return response.Granted, err
 }
 
 // lead sends n3 an AppendEntries request as the leader of a term.
 func (n *fakeNode) lead(t *testing.T, a raft.AppendEntriesRequest) bool {
 	t.Helper()
 	a.RPCHeader = n.header()
-	answer := new(raft.AppendEntriesResponse)
-	require.NoError(t, n.trans.AppendEntries("n3", "n3", &a, answer))
-	return answer.Success
+	response := new(raft.AppendEntriesResponse)
+	require.NoError(t, n.trans.AppendEntries("n3", "n3", &a, response))
+	return response.Success
 }
 
 func entriesOf(first uint64, terms ...uint64) []*raft.Log {
@@ -139,7 +139,7 @@ func TestU7_PlainCommitsEntriesThatTheLeaderDoesNotHave(t *testing.T) {
 func TestU12_PlainNeverElectsALeaderAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(t, 3)
-		// Raft stores a new configuration an instant before it counts by it. An answer that needs no time
+		// Raft stores a new configuration an instant before it counts by it. A response that needs no time
 		// could arrive in between, and n2 and n3 would commit the removal of n3.
 		c.latency = time.Millisecond
 		defer c.stop()

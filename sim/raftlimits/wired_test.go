@@ -264,10 +264,10 @@ func (n *wiredNode) tryStart() error {
 func (n *wiredNode) startRotten() (halts bool) {
 	ended := make(chan bool, 1)
 	go func() {
-		refused := true // also if Halt ends the goroutine
-		defer func() { ended <- refused }()
+		rejected := true // also if Halt ends the goroutine
+		defer func() { ended <- rejected }()
 		if err := n.tryStart(); err == nil {
-			refused = false
+			rejected = false
 		}
 	}()
 	if <-ended {

@@ -30,7 +30,7 @@ type Result struct {
 func (p Plan) HasClaims() bool { return len(p.Marks) > 0 }
 
 // Check runs the plan once. The verdict must be OK.
-func (p Plan) Check(ctx context.Context, play swarm.Play, opts checker.Options) (Result, error) {
+func (p Plan) Check(ctx context.Context, play swarm.Simulate, opts checker.Options) (Result, error) {
 	opts.AllowSmall = true
 	j, err := play(ctx, p.Plan, opts)
 	if err != nil || j.Verdict == checker.OK {
@@ -39,14 +39,14 @@ func (p Plan) Check(ctx context.Context, play swarm.Play, opts checker.Options) 
 	return Result{Attempts: 1, Problems: []string{p.failure(j)}}, nil
 }
 
-func (p Plan) failure(j *checker.Judged) string {
+func (p Plan) failure(j *checker.Result) string {
 	run := strings.TrimSpace(swarm.Describe(swarm.RunOf(p.Plan.Seed, j), ""))
 	return fmt.Sprintf("the verdict is %v instead of ok with --schedule %d\n%s", j.Verdict, p.Plan.Seed, run)
 }
 
 // CheckClaims runs the plan with one schedule seed after the other, until each claim has held often enough or the budget is spent.
 // A failing run has found a bug, and ends the check.
-func (p Plan) CheckClaims(ctx context.Context, play swarm.Play, opts checker.Options, budget Budget) (Result, error) {
+func (p Plan) CheckClaims(ctx context.Context, play swarm.Simulate, opts checker.Options, budget Budget) (Result, error) {
 	opts.AllowSmall = true
 	var r Result
 	reached := map[string]int{} // runs by coverage mark

@@ -27,8 +27,8 @@ func TestParse(t *testing.T) {
 }
 
 // fakePlay reaches the marks "a" and "b" in schedules 2 and 5, and fails in schedule 6.
-func fakePlay(_ context.Context, p plan.Plan, _ checker.Options) (*checker.Judged, error) {
-	j := &checker.Judged{Verdict: checker.OK}
+func fakePlay(_ context.Context, p plan.Plan, _ checker.Options) (*checker.Result, error) {
+	j := &checker.Result{Verdict: checker.OK}
 	if p.Seed == 6 {
 		j.Verdict = checker.Safety
 	}

@@ -23,7 +23,7 @@ import (
 
 // Deps are the dependencies of Run. All fields are required.
 type Deps struct {
-	// Args are the flags -mutants and -silent, each followed by names separated by commas.
+	// Args are the flags -mutants and -disable-oracles, each followed by names separated by commas.
 	Args []string
 	// Run reads the plan from Plan and writes the history to History. Log receives the logs of
 	// nodes and clients.
@@ -39,7 +39,7 @@ const buffer = 256 << 10
 func Run(d Deps) error {
 	flags := flag.NewFlagSet("world", flag.ContinueOnError)
 	plant := flags.String("mutants", "", "comma-separated mutants to activate")
-	silent := flags.String("silent", "", "comma-separated oracles to disable")
+	silent := flags.String("disable-oracles", "", "comma-separated oracles to disable")
 	latest := flags.Duration("latest", 0, "virtual time at which a run must have ended; 0 derives it from the plan")
 	if err := flags.Parse(d.Args); err != nil {
 		return err
@@ -63,13 +63,13 @@ func Run(d Deps) error {
 	inside.Follow(recording.Len)
 	// The log is always formatted, even if nobody reads it: otherwise logging would change the run.
 	logger := slog.New(slog.NewTextHandler(d.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	w, err := world.New(p, world.Deps{Record: recording, Clock: clock, Inside: inside, Logger: logger})
+	w, err := world.New(p, world.Deps{Record: recording, Clock: clock, Monitors: inside, Logger: logger})
 	if err != nil {
 		return err
 	}
-	r := play(w, cmp.Or(*latest, w.Latest()), d.Log)
+	r := simulate(w, cmp.Or(*latest, w.Latest()), d.Log)
 	if r.Broken == "" {
-		r.Inside = inside.Report()
+		r.Monitors = inside.Report()
 	}
 	if err := recording.Err(); err != nil {
 		return err

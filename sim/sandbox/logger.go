@@ -8,10 +8,10 @@ import (
 // Handler wraps a log handler with the gate. The simulation depends on it: hashicorp/raft runs on
 // its own timers and logs each step before it acts. A paused leader whose lease has expired
 // therefore stays leader until it is resumed, as a stopped process would.
-func (g *Gate) Handler(h slog.Handler) slog.Handler { return &handler{g, h} }
+func (g *Sandbox) Handler(h slog.Handler) slog.Handler { return &handler{g, h} }
 
 type handler struct {
-	gate *Gate
+	gate *Sandbox
 	slog.Handler
 }
 

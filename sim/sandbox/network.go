@@ -16,7 +16,7 @@ type Network struct {
 
 // entrance is a gate with a function to call before each write and after each read.
 type entrance struct {
-	*Gate
+	*Sandbox
 	before func()
 	// deadline converts the deadlines of streams.
 	deadline func(time.Time) time.Time
@@ -37,7 +37,7 @@ var (
 
 // Network wraps net with the gate. before is called before each write and after each read, and may
 // sleep.
-func (g *Gate) Network(net transport.Network, before func()) *Network {
+func (g *Sandbox) Network(net transport.Network, before func()) *Network {
 	return &Network{gate: &entrance{g, before, func(t time.Time) time.Time { return t }}, net: net}
 }
 

@@ -5,9 +5,9 @@ import (
 	"sync"
 )
 
-// Gate is the gate of one incarnation of a process. Its methods may be called from any goroutine. A
+// Sandbox is the gate of one incarnation of a process. Its methods may be called from any goroutine. A
 // new gate is open.
-type Gate struct {
+type Sandbox struct {
 	mu     sync.Mutex
 	paused chan struct{} // closed at Resume; nil while the process runs
 	closed bool
@@ -16,19 +16,19 @@ type Gate struct {
 }
 
 // New returns an open gate.
-func New() *Gate { return &Gate{} }
+func New() *Sandbox { return &Sandbox{} }
 
 // Pass blocks while the process is paused. If the process has crashed, Pass does not return: it
 // ends the calling goroutine, running its deferred calls. The caller must not hold a lock that
 // goroutines of other processes need.
-func (g *Gate) Pass() {
+func (g *Sandbox) Pass() {
 	if !g.await() {
 		runtime.Goexit()
 	}
 }
 
 // await blocks while the process is paused. It returns false if the process has crashed.
-func (g *Gate) await() bool {
+func (g *Sandbox) await() bool {
 	for {
 		g.mu.Lock()
 		closed, paused := g.closed, g.paused
@@ -43,7 +43,7 @@ func (g *Gate) await() bool {
 // Defer calls f immediately if the process is running. If the process is paused, Resume calls f in
 // its own goroutine. If it has crashed, f is never called. Defer is for unsolicited events, above
 // all timers.
-func (g *Gate) Defer(f func()) {
+func (g *Sandbox) Defer(f func()) {
 	g.mu.Lock()
 	switch {
 	case g.closed:
@@ -58,7 +58,7 @@ func (g *Gate) Defer(f func()) {
 }
 
 // Pause blocks the process until Resume. Pausing a paused process has no effect.
-func (g *Gate) Pause() {
+func (g *Sandbox) Pause() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.paused == nil && !g.closed {
@@ -68,7 +68,7 @@ func (g *Gate) Pause() {
 
 // Resume resumes a paused process: first the calls that wait at the gate, then the deferred
 // functions, in order.
-func (g *Gate) Resume() {
+func (g *Sandbox) Resume() {
 	g.mu.Lock()
 	if g.paused == nil {
 		g.mu.Unlock()
@@ -86,7 +86,7 @@ func (g *Gate) Resume() {
 
 // Close crashes the process. No call returns any more, including those that wait at the gate, and
 // deferred functions are dropped.
-func (g *Gate) Close() {
+func (g *Sandbox) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed, g.waiting = true, nil
@@ -97,14 +97,14 @@ func (g *Gate) Close() {
 }
 
 // Paused reports whether the process is paused.
-func (g *Gate) Paused() bool {
+func (g *Sandbox) Paused() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.paused != nil
 }
 
 // Closed reports whether the process has crashed.
-func (g *Gate) Closed() bool {
+func (g *Sandbox) Closed() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.closed

@@ -4,11 +4,11 @@ import "net"
 
 // Socket wraps a socket that no transport manages, as Network wraps streams. After a crash its calls return net.ErrClosed, because
 // net/http panics or spins if one of its goroutines just ends.
-func (g *Gate) Socket(c net.Conn, before func()) net.Conn { return &socket{c, g, before} }
+func (g *Sandbox) Socket(c net.Conn, before func()) net.Conn { return &socket{c, g, before} }
 
 type socket struct {
 	net.Conn
-	gate   *Gate
+	gate   *Sandbox
 	before func()
 }
 

@@ -55,7 +55,7 @@ func Guest(t testing.TB) string {
 	dir, project := t.TempDir(), strings.TrimSpace(string(root))
 	path, overlayFile := filepath.Join(dir, "guest.wasm"), filepath.Join(dir, "overlay.json")
 	o := overlay.New()
-	require.NoError(t, o.WeaveBounds(project, dir))
+	require.NoError(t, o.WeaveLimits(project, dir))
 	require.NoError(t, o.Write(overlayFile))
 	build := exec.Command("go", "build", "-modfile=sim/guest.mod", "-tags", "probes", "-overlay", overlayFile,
 		"-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", path, "./sim/guest")
@@ -66,11 +66,11 @@ func Guest(t testing.TB) string {
 	return path
 }
 
-// Play plays a plan on the shared host.
-func Play(t testing.TB) func(context.Context, plan.Plan, checker.Options) (*checker.Judged, error) {
+// Simulate plays a plan on the shared host.
+func Simulate(t testing.TB) func(context.Context, plan.Plan, checker.Options) (*checker.Result, error) {
 	t.Helper()
 	h := Host(t)
-	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
-		return checker.Play(ctx, h, p, opts)
+	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
+		return checker.Simulate(ctx, h, p, opts)
 	}
 }

@@ -54,7 +54,7 @@ func words(text string) string {
 }
 
 // has reports whether a run failed with this class.
-func (c Class) has(j *checker.Judged) bool {
+func (c Class) has(j *checker.Result) bool {
 	if j.Verdict != c.Verdict {
 		return false
 	}
@@ -65,12 +65,12 @@ func (c Class) has(j *checker.Judged) bool {
 }
 
 // Shrink reduces a failing plan as far as it still fails with the same class.
-func Shrink(ctx context.Context, play Play, p plan.Plan, class Class, opts checker.Options, budget plan.Budget) plan.Plan {
+func Shrink(ctx context.Context, play Simulate, p plan.Plan, class Class, opts checker.Options, budget plan.Budget) plan.Plan {
 	opts.AllowSmall = true
 	opts.Log, opts.History = nil, nil
 	return plan.Shrink(ctx, p, func(ctx context.Context, p plan.Plan) bool {
 		if class.Verdict == checker.Nondeterminism {
-			j, _, err := playTwice(ctx, play, p, opts, true)
+			j, _, err := runTwice(ctx, play, p, opts, true)
 			return err == nil && class.has(j)
 		}
 		j, err := play(ctx, p, opts)

@@ -62,7 +62,7 @@ func DefaultConfig(cores int) Config {
 
 // Options returns the options with which each run is played and judged.
 func (c Config) Options() checker.Options {
-	return checker.Options{Mutants: c.Mutants, Silent: c.Silent, Steps: c.Steps, Timeout: c.Timeout}
+	return checker.Options{Mutants: c.Mutants, Disabled: c.Disabled, Steps: c.Steps, Timeout: c.Timeout}
 }
 
 // ErrConfig is wrapped by the errors of Config.Validate.
@@ -71,35 +71,35 @@ var ErrConfig = errors.New("swarm: invalid configuration")
 // Validate reports every invalid field.
 func (c Config) Validate() error {
 	var problems []error
-	refuse := func(when bool, format string, args ...any) {
+	reject := func(when bool, format string, args ...any) {
 		if when {
 			problems = append(problems, fmt.Errorf("%w: "+format, append([]any{ErrConfig}, args...)...))
 		}
 	}
-	refuse(len(c.Seeds) == 0, "no seeds")
-	refuse(c.Workers < 1, "%d workers", c.Workers)
-	refuse(c.RepeatEvery < 0, "RepeatEvery %d is negative", c.RepeatEvery)
-	refuse(c.TimeLimit < 0 || c.Timeout < 0 || c.ShrinkFor < 0, "a negative time")
-	refuse(c.MaxShrunk < 0 || c.ShrinkRuns < 0, "a negative number of runs")
+	reject(len(c.Seeds) == 0, "no seeds")
+	reject(c.Workers < 1, "%d workers", c.Workers)
+	reject(c.RepeatEvery < 0, "RepeatEvery %d is negative", c.RepeatEvery)
+	reject(c.TimeLimit < 0 || c.Timeout < 0 || c.ShrinkFor < 0, "a negative time")
+	reject(c.MaxShrunk < 0 || c.ShrinkRuns < 0, "a negative number of runs")
 	return errors.Join(problems...)
 }
 
-// Play plays a plan once and judges it, as checker.Play does on a host. It may be called
+// Simulate plays a plan once and judges it, as checker.Play does on a host. It may be called
 // concurrently.
-type Play func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error)
+type Simulate func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error)
 
 // Deps are the dependencies of a swarm. Play and Now are required.
 type Deps struct {
-	Play Play
+	Simulate Simulate
 	// Exact plays a plan deterministically. It is used to investigate failures if Play is not
 	// deterministic, and may be nil.
-	Exact Play
+	Exact Simulate
 	// Now returns the real time, by which the cost of a run is measured.
 	Now func() time.Time
 	// Out receives a line for each run, and the descriptions of failures. It may be nil.
 	Out io.Writer
 	// Page draws a run as an HTML page, and Summary returns its last relevant events. Both may be
 	// nil.
-	Page    func(w io.Writer, j *checker.Judged) error
-	Summary func(j *checker.Judged) []string
+	Page    func(w io.Writer, j *checker.Result) error
+	Summary func(j *checker.Result) []string
 }

@@ -39,11 +39,11 @@ type Failure struct {
 
 // The names of a failure's files.
 const (
-	DrawnFile   = "drawn.plan"
-	ShrunkFile  = "shrunk.plan"
-	HistoryFile = "history.jsonl"
-	PictureFile = "picture.html"
-	SummaryFile = "summary.txt"
+	GeneratedFile = "drawn.plan"
+	ShrunkFile    = "shrunk.plan"
+	HistoryFile   = "history.jsonl"
+	PictureFile   = "picture.html"
+	SummaryFile   = "summary.txt"
 )
 
 // Case is a failing plan to investigate.
@@ -68,19 +68,19 @@ func (s *swarm) investigate(ctx context.Context) {
 			return
 		}
 		deps, c := s.deps, Case{
-			Name: fmt.Sprintf("seed-%d", run.Seed), Plan: s.cfg.Draw(run.Seed), Class: ClassOf(run.Verdict, run.Findings),
+			Name: fmt.Sprintf("seed-%d", run.Seed), Plan: s.cfg.Generate(run.Seed), Class: ClassOf(run.Verdict, run.Findings),
 			Replay: s.cfg.Command(run.Seed), Options: s.cfg.Options(),
 		}
 		if run.unrepeatableFailure() { // the run cannot be repeated exactly
 			if s.cfg.ShrinkRuns == 0 {
 				continue
 			}
-			deps.Play, c.Plan = s.reproduce(ctx, c.Plan, c.Class)
-			if deps.Play == nil || ctx.Err() != nil {
+			deps.Simulate, c.Plan = s.reproduce(ctx, c.Plan, c.Class)
+			if deps.Simulate == nil || ctx.Err() != nil {
 				continue
 			}
 			c.Name += "-reproduced"
-			c.Replay = s.cfg.CommandOf(filepath.Join(s.cfg.Dir, c.Name, DrawnFile))
+			c.Replay = s.cfg.CommandOf(filepath.Join(s.cfg.Dir, c.Name, GeneratedFile))
 		}
 		f, err := Investigate(ctx, deps, s.cfg, c)
 		f.Seed = run.Seed
@@ -117,7 +117,7 @@ func Investigate(ctx context.Context, deps Deps, cfg Config, c Case) (Failure, e
 	opts.AllowSmall = opts.AllowSmall || f.Left < f.Decisions
 	var history bytes.Buffer
 	opts.History = &history
-	j, err := deps.Play(ctx, small, opts)
+	j, err := deps.Simulate(ctx, small, opts)
 	if err != nil {
 		return f, err
 	}
@@ -128,7 +128,7 @@ func Investigate(ctx context.Context, deps Deps, cfg Config, c Case) (Failure, e
 	if cfg.Dir != "" {
 		f.Dir = filepath.Join(cfg.Dir, c.Name)
 		if f.shrunk() {
-			f.Small = Recipe{Mutants: opts.Mutants, Silent: opts.Silent, Steps: opts.Steps}.CommandOf(filepath.Join(f.Dir, ShrunkFile))
+			f.Small = Recipe{Mutants: opts.Mutants, Disabled: opts.Disabled, Steps: opts.Steps}.CommandOf(filepath.Join(f.Dir, ShrunkFile))
 		}
 		err = f.write(deps, c.Plan, small, history.Bytes(), j)
 	}
@@ -151,7 +151,7 @@ func shrink(ctx context.Context, deps Deps, cfg Config, c Case, f *Failure) plan
 			fmt.Fprintf(deps.Out, "    %d decisions left after %d runs\n", p.Decisions, p.Runs)
 		}
 	}}
-	small := Shrink(shrinking, deps.Play, c.Plan, c.Class, c.Options, budget)
+	small := Shrink(shrinking, deps.Simulate, c.Plan, c.Class, c.Options, budget)
 	if shrinking.Err() != nil && ctx.Err() == nil {
 		fmt.Fprintf(deps.Out, "    stopped shrinking after %v; use --shrink-for to allow more time\n", cfg.ShrinkFor)
 	}
@@ -175,7 +175,7 @@ func (f Failure) String() string {
 	}
 	fmt.Fprintf(&b, "\n    replay it:     %s\n", f.Replay)
 	if f.Dir != "" {
-		smallest := DrawnFile
+		smallest := GeneratedFile
 		if f.shrunk() {
 			smallest = ShrunkFile
 			fmt.Fprintf(&b, "    shrunk plan:   %s\n", f.Small)
@@ -190,10 +190,10 @@ func (f Failure) String() string {
 func (f Failure) shrunk() bool { return f.Left < f.Decisions }
 
 // write writes the files of a failure.
-func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *checker.Judged) error {
+func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *checker.Result) error {
 	head := fmt.Sprintf("# %v\n# %s\n", f.Class, f.Replay)
 	files := map[string][]byte{
-		DrawnFile: []byte(head + drawn.String()), HistoryFile: history, SummaryFile: []byte(strings.Join(f.Summary, "\n") + "\n"),
+		GeneratedFile: []byte(head + drawn.String()), HistoryFile: history, SummaryFile: []byte(strings.Join(f.Summary, "\n") + "\n"),
 	}
 	if f.shrunk() {
 		files[ShrunkFile] = []byte(head + small.String())

@@ -69,7 +69,7 @@ func (r *Report) checkCounts(cfg Config, say func(format string, args ...any)) {
 		}
 	}
 	if cfg.Limits.Scene == plan.SceneRatesBeyond && (r.Counts.Overlaps == 0 || r.Counts.Stale == 0) {
-		say("with clocks beyond the bound %d validity periods overlapped and %d late writes were refused: nothing shows that the bound matters",
+		say("with clocks beyond the bound %d validity periods overlapped and %d late writes were rejected: nothing shows that the bound matters",
 			r.Counts.Overlaps, r.Counts.Stale)
 	}
 }
@@ -109,7 +109,7 @@ func (r *Report) idleRules() []string {
 // idleOracles returns the oracles that compared nothing although they were not switched off.
 func (r *Report) idleOracles(cfg Config) []string {
 	return slices.DeleteFunc(history.Oracles(), func(name string) bool {
-		return slices.Contains(cfg.Silent, name) || name == history.OraclePathOwnership && r.federations == 0 ||
+		return slices.Contains(cfg.Disabled, name) || name == history.OraclePathOwnership && r.federations == 0 ||
 			slices.ContainsFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == name && o.Checks > 0 })
 	})
 }

@@ -23,8 +23,8 @@ import (
 func TestSeedIsOneExecution(t *testing.T) {
 	recipe := Recipe{Limits: plan.Limits{Duration: 2 * time.Second, MaxClients: 2, MaxRate: 20}}
 	digests := func(seeds []uint64) map[uint64]Digest {
-		r, err := PlayAll(t.Context(), Config{Recipe: recipe, Seeds: seeds, Workers: 2, RepeatEvery: 3},
-			Deps{Play: simtest.Play(t), Now: clockwork.NewRealClock().Now})
+		r, err := RunAll(t.Context(), Config{Recipe: recipe, Seeds: seeds, Workers: 2, RepeatEvery: 3},
+			Deps{Simulate: simtest.Simulate(t), Now: clockwork.NewRealClock().Now})
 		require.NoError(t, err)
 		all := map[uint64]Digest{}
 		for _, run := range r.Runs {
@@ -42,11 +42,11 @@ func TestSeedIsOneExecution(t *testing.T) {
 }
 
 // With all clocks at the limits of the allowed rates, no two clients hold incompatible valid grants
-// at the same time. At twice the limit some do, and every write at such a moment is refused.
+// at the same time. At twice the limit some do, and every write at such a moment is rejected.
 func TestClocksAtTheBoundAndBeyond(t *testing.T) {
 	count := func(scene plan.Scene, seed uint64) checker.Counts {
 		recipe := Recipe{Limits: plan.Limits{Scene: scene, Duration: 22 * time.Second}}
-		j, _, err := PlayOne(t.Context(), simtest.Play(t), seed, recipe.Draw(seed), checker.Options{}, false)
+		j, _, err := RunOne(t.Context(), simtest.Simulate(t), seed, recipe.Generate(seed), checker.Options{}, false)
 		require.NoError(t, err)
 		require.Equal(t, checker.OK, j.Verdict, "%v", j.Findings)
 		require.Greater(t, j.Counts.Grants, 200)
@@ -65,7 +65,7 @@ func TestClocksAtTheBoundAndBeyond(t *testing.T) {
 
 // A run that never finishes is ended and reports why it is broken.
 func TestEndlessRunEnds(t *testing.T) {
-	p := Recipe{Limits: plan.Limits{Duration: time.Minute, MaxClients: 1, MaxRate: 1}}.Draw(1)
+	p := Recipe{Limits: plan.Limits{Duration: time.Minute, MaxClients: 1, MaxRate: 1}}.Generate(1)
 	var printed bytes.Buffer
 	o, err := simtest.Host(t).Run(t.Context(), host.Run{
 		Seed: 1, Args: []string{"-latest=5s"}, Stdin: strings.NewReader(p.String()), Stdout: &printed, Stderr: io.Discard,

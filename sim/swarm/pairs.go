@@ -81,7 +81,7 @@ func (b *Balancer) Choose(seed uint64) uint64 {
 	best, highest := seed, -1
 	for i := range choices {
 		candidate := seed + i*transportCycle
-		p := b.recipe.Draw(candidate)
+		p := b.recipe.Generate(candidate)
 		if rarity := b.planned.rarity(p.Features(), plannedKinds(p)); rarity > highest {
 			chosen = p
 			best = candidate

@@ -27,7 +27,7 @@ func TestBalancedSwarmMeetsMorePairs(t *testing.T) {
 }
 
 func TestFaultThatDidNotFireMeetsNoFeature(t *testing.T) {
-	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 5)}, newWorld(func(j *checker.Judged, _ int) {
+	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 5)}, newWorld(func(j *checker.Result, _ int) {
 		for i := range j.Result.World.Faults {
 			j.Result.World.Faults[i].Fired = 0
 		}
@@ -38,8 +38,8 @@ func TestFaultThatDidNotFireMeetsNoFeature(t *testing.T) {
 
 func TestRuleThatNeverAppliedFailsTheSwarm(t *testing.T) {
 	idle := monitors.Rules()[0]
-	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 2), Coverage: true}, newWorld(func(j *checker.Judged, _ int) {
-		delete(j.Result.Inside.Rules, idle)
+	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 2), Coverage: true}, newWorld(func(j *checker.Result, _ int) {
+		delete(j.Result.Monitors.Rules, idle)
 	}))
 	assert.Contains(t, r.Lacks, "these rules never applied in 2 runs: "+idle)
 }

@@ -15,8 +15,8 @@ type Recipe struct {
 	// Limits restricts the draw. Draw sets Limits.Can to the capabilities of a simulated world with
 	// the plan's transport. Without Limits.Transport, the seed of a mixed scene chooses one.
 	Limits plan.Limits
-	// Mutants lists the mutants to activate, Silent the oracles to switch off.
-	Mutants, Silent []string
+	// Mutants lists the mutants to activate, Disabled the oracles to switch off.
+	Mutants, Disabled []string
 	// Steps bounds each search of an oracle. 0 means the default.
 	Steps int
 }
@@ -39,8 +39,8 @@ func (r Recipe) narrows() bool {
 	return !reflect.DeepEqual(plain, plan.Limits{})
 }
 
-// Draw draws the plan of a seed.
-func (r Recipe) Draw(seed uint64) plan.Plan {
+// Generate draws the plan of a seed.
+func (r Recipe) Generate(seed uint64) plan.Plan {
 	limits := r.Limits
 	if limits.Transport == 0 && r.mixed() {
 		limits.Transport = transportOf(seed)
@@ -49,12 +49,12 @@ func (r Recipe) Draw(seed uint64) plan.Plan {
 		limits.Scene = plan.SceneFederation
 	}
 	limits.Can = cmp.Or(limits.Can, limits.Transport.Can())
-	return plan.Draw(seed, limits)
+	return plan.Generate(seed, limits)
 }
 
 // Command returns the command that replays a seed of the recipe.
 func (r Recipe) Command(seed uint64) string {
-	if len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.narrows() {
+	if len(r.Mutants)+len(r.Disabled)+r.Steps > 0 || r.narrows() {
 		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, r.flags())
 	}
 	command := fmt.Sprintf("make sim SEED=%d", seed)
@@ -67,10 +67,10 @@ func (r Recipe) Command(seed uint64) string {
 	return command
 }
 
-// CommandOf returns the command that plays the plan in file with the recipe's mutants and silent
+// CommandOf returns the command that plays the plan in file with the recipe's mutants and disabled
 // oracles.
 func (r Recipe) CommandOf(file string) string {
-	return "bin/lockstep-sim run --plan " + file + Recipe{Mutants: r.Mutants, Silent: r.Silent, Steps: r.Steps}.flags()
+	return "bin/lockstep-sim run --plan " + file + Recipe{Mutants: r.Mutants, Disabled: r.Disabled, Steps: r.Steps}.flags()
 }
 
 // flags returns the flags of lockstep-sim that are equivalent to the recipe, each preceded by a
@@ -82,7 +82,7 @@ func (r Recipe) flags() string {
 			fmt.Fprintf(&b, " --"+format, args...)
 		}
 	}
-	add(len(r.Silent) > 0, "silent %s", strings.Join(r.Silent, ","))
+	add(len(r.Disabled) > 0, "disable-oracles %s", strings.Join(r.Disabled, ","))
 	add(r.Steps != 0, "steps %d", r.Steps)
 	l := r.Limits
 	add(l.Transport != 0, "transport %v", l.Transport)

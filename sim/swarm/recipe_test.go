@@ -24,8 +24,8 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 		{"a scene", Recipe{Limits: plan.Limits{Scene: plan.SceneLoad}}, "bin/lockstep-sim run --seed 7 --scene load"},
 		{
 			"mutants",
-			Recipe{Mutants: []string{"readers-pass-writer"}, Silent: []string{"liveness", "reference-model"}},
-			"bin/lockstep-sim run --seed 7 --silent liveness,reference-model --with-mutant readers-pass-writer",
+			Recipe{Mutants: []string{"readers-pass-writer"}, Disabled: []string{"liveness", "reference-model"}},
+			"bin/lockstep-sim run --seed 7 --disable-oracles liveness,reference-model --with-mutant readers-pass-writer",
 		},
 		{
 			"quic, with a mutant",
@@ -44,10 +44,10 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 
 func TestRecipeDrawsForItsTransport(t *testing.T) {
 	for seed := range uint64(50) {
-		for _, f := range (Recipe{Limits: plan.Limits{Transport: plan.QUIC}}).Draw(seed).Faults {
+		for _, f := range (Recipe{Limits: plan.Limits{Transport: plan.QUIC}}).Generate(seed).Faults {
 			assert.NotEqual(t, "middlebox", f.Kind(), "seed %d", seed)
 		}
-		for _, f := range (Recipe{Limits: plan.Limits{Transport: plan.TCP}}).Draw(seed).Faults {
+		for _, f := range (Recipe{Limits: plan.Limits{Transport: plan.TCP}}).Generate(seed).Faults {
 			assert.NotContains(t, []string{"reorder", "duplicate", "block-udp"}, f.Kind(), "seed %d", seed)
 		}
 	}
@@ -56,7 +56,7 @@ func TestRecipeDrawsForItsTransport(t *testing.T) {
 func TestSeedsChooseEveryTransport(t *testing.T) {
 	seen := map[plan.Transport]int{}
 	for seed := range uint64(16) {
-		seen[Recipe{}.Draw(seed).Settings.Transport]++
+		seen[Recipe{}.Generate(seed).Settings.Transport]++
 	}
 	assert.Equal(t, map[plan.Transport]int{plan.Plain: 13, plan.TCP: 1, plan.QUIC: 1, plan.Auto: 1}, seen)
 }
@@ -87,7 +87,7 @@ func TestSpan(t *testing.T) {
 
 func TestOneSeedOfEachCycleDrawsAFederation(t *testing.T) {
 	for seed := range uint64(2 * transportCycle) {
-		assert.Equal(t, seed == 9 || seed == 25, Recipe{}.Draw(seed).Settings.Federated(), "seed %d", seed)
+		assert.Equal(t, seed == 9 || seed == 25, Recipe{}.Generate(seed).Settings.Federated(), "seed %d", seed)
 	}
-	assert.False(t, Recipe{Limits: plan.Limits{Kinds: []string{"crash"}}}.Draw(9).Settings.Federated())
+	assert.False(t, Recipe{Limits: plan.Limits{Kinds: []string{"crash"}}}.Generate(9).Settings.Federated())
 }

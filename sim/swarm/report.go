@@ -52,11 +52,11 @@ type Report struct {
 // KindTally counts what happened with one kind of fault.
 type KindTally struct {
 	Kind string `json:"kind"`
-	// Possible counts the runs in which the fault could have been drawn, Drawn those in which it
+	// Possible counts the runs in which the fault could have been drawn, Generated those in which it
 	// was drawn, and Fired those in which it was injected.
-	Possible int `json:"possible"`
-	Drawn    int `json:"drawn"`
-	Fired    int `json:"fired"`
+	Possible  int `json:"possible"`
+	Generated int `json:"drawn"`
+	Fired     int `json:"fired"`
 	// Times counts the injections. Missed counts those that found no target.
 	Times  int `json:"times"`
 	Missed int `json:"missed"`
@@ -103,7 +103,7 @@ func newReport(cfg Config) *Report {
 }
 
 // add adds a run to the counts. i is the position of its seed.
-func (r *Report) add(i int, run Run, j *checker.Judged, cfg Config) {
+func (r *Report) add(i int, run Run, j *checker.Result, cfg Config) {
 	run.index = i
 	r.Runs = append(r.Runs, run)
 	if run.Twice {
@@ -123,7 +123,7 @@ func (r *Report) add(i int, run Run, j *checker.Judged, cfg Config) {
 			t.Runs++
 		}
 	}
-	for rule, times := range j.Result.Inside.Rules {
+	for rule, times := range j.Result.Monitors.Rules {
 		r.Rules[rule] += times
 	}
 	for name, found := range j.Oracles {
@@ -139,9 +139,9 @@ func (r *Report) add(i int, run Run, j *checker.Judged, cfg Config) {
 	}
 }
 
-func (r *Report) addKinds(j *checker.Judged, cfg Config) {
+func (r *Report) addKinds(j *checker.Result, cfg Config) {
 	for _, k := range fault.Kinds() {
-		if cfg.couldDraw(k, j.Plan) {
+		if cfg.couldGenerate(k, j.Plan) {
 			tallyOf(r.kinds, k.Name, KindTally{Kind: k.Name}).Possible++
 		}
 	}
@@ -151,7 +151,7 @@ func (r *Report) addKinds(j *checker.Judged, cfg Config) {
 			continue // it would raise the share of its kind
 		}
 		k := tallyOf(r.kinds, t.Kind, KindTally{Kind: t.Kind})
-		k.Drawn++
+		k.Generated++
 		k.Times += t.Fired
 		k.Missed += t.Missed
 		if t.Fired > 0 {
@@ -162,8 +162,8 @@ func (r *Report) addKinds(j *checker.Judged, cfg Config) {
 	r.Pairs.add(j.Plan.Features(), fired)
 }
 
-// couldDraw reports whether a kind could have been among the faults of a plan.
-func (r Recipe) couldDraw(k fault.Kind, p plan.Plan) bool {
+// couldGenerate reports whether a kind could have been among the faults of a plan.
+func (r Recipe) couldGenerate(k fault.Kind, p plan.Plan) bool {
 	l := r.Limits
 	chosen := len(l.Kinds) == 0 || k.Among(l.Kinds)
 	able := p.Settings.Transport.Can().Has(k.Needs)

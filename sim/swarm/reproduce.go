@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// exactPlays is the number of runs in which reproduce looks for a failure with Deps.Exact. Each
+	// exactRuns is the number of runs in which reproduce looks for a failure with Deps.Exact. Each
 	// run has its own seed, and so its own order of events.
-	exactPlays = 40
-	// fastPlays is the number of runs that it then tries with Deps.Play.
-	fastPlays = 60
+	exactRuns = 40
+	// fastRuns is the number of runs that it then tries with Deps.Play.
+	fastRuns = 60
 )
 
 // errReproduced stops the other runs once one has failed.
@@ -30,14 +30,14 @@ var errReproduced = errors.New("swarm: reproduced")
 // Deps.Exact with other seeds, since those runs are repeatable, and then several runs with
 // Deps.Play. It returns the way to play and the plan to play. The way is nil if the
 // failure did not recur.
-func (s *swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, plan.Plan) {
+func (s *swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Simulate, plan.Plan) {
 	fmt.Fprintf(s.deps.Out, "\n%v: trying to reproduce the failure\n", class)
 	if s.deps.Exact != nil {
-		if found, _ := s.firstToFail(ctx, s.deps.Exact, p, class, exactPlays, true); found != nil {
+		if found, _ := s.firstToFail(ctx, s.deps.Exact, p, class, exactRuns, true); found != nil {
 			return s.deps.Exact, *found
 		}
 	}
-	found, plays := s.firstToFail(ctx, s.deps.Play, p, class, fastPlays, false)
+	found, plays := s.firstToFail(ctx, s.deps.Simulate, p, class, fastRuns, false)
 	if found == nil {
 		if ctx.Err() == nil {
 			fmt.Fprintf(s.deps.Out, "    not reproduced; the original history was saved\n")
@@ -45,13 +45,13 @@ func (s *swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, 
 		return nil, p
 	}
 	fmt.Fprintf(s.deps.Out, "    reproduced after %d native runs, which cannot be repeated exactly\n", plays)
-	return retrying(s.deps.Play, class, min(2*plays, fastPlays)), p
+	return retrying(s.deps.Simulate, class, min(2*plays, fastRuns)), p
 }
 
 // firstToFail plays a plan up to limit times and returns the first run that fails in the same way,
 // with the number of runs that it took. With reseed, each run has its own seed, except that the
 // first one keeps the plan's.
-func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class Class, limit int, reseed bool) (*plan.Plan, int) {
+func (s *swarm) firstToFail(ctx context.Context, play Simulate, p plan.Plan, class Class, limit int, reseed bool) (*plan.Plan, int) {
 	found := make([]*plan.Plan, limit)
 	if s.cfg.ShrinkFor > 0 {
 		var cancel context.CancelFunc
@@ -88,8 +88,8 @@ func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class C
 
 // retrying returns a Play that plays a plan up to limit times, until it fails with class. It keeps
 // only the last run's history.
-func retrying(play Play, class Class, limit int) Play {
-	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
+func retrying(play Simulate, class Class, limit int) Simulate {
+	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		keep := cmp.Or(opts.History, io.Discard)
 		for n := 1; ; n++ {
 			var history bytes.Buffer

@@ -28,17 +28,17 @@ func hunted(t *testing.T, fast, exact *world) (*Report, string, string) {
 		Recipe: Recipe{Limits: plan.Limits{Kinds: []string{"crash", "pause"}}, Mutants: []string{"readers-pass-writer"}},
 		Seeds:  SeedsFrom(1, 1), Workers: 2, Dir: dir, MaxShrunk: 1, ShrinkRuns: 3000,
 	}
-	deps := Deps{Play: fast.play, Now: clockwork.NewRealClock().Now, Out: new(bytes.Buffer)}
+	deps := Deps{Simulate: fast.play, Now: clockwork.NewRealClock().Now, Out: new(bytes.Buffer)}
 	if exact != nil {
 		deps.Exact = exact.play
 	}
-	r, err := PlayAll(t.Context(), cfg, deps)
+	r, err := RunAll(t.Context(), cfg, deps)
 	require.NoError(t, err)
 	return r, dir, deps.Out.(*bytes.Buffer).String()
 }
 
 // once makes only the first run fail, as if by chance.
-func once(j *checker.Judged, play int) {
+func once(j *checker.Result, play int) {
 	j.Digest = [32]byte{}
 	if play == 1 && crashes(j.Plan) {
 		fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
@@ -48,7 +48,7 @@ func once(j *checker.Judged, play int) {
 // A failure that does not recur in the fast world is found in the exact one with another seed. The
 // resulting plan can be kept as a regression plan without changes.
 func TestFailureIsReproducedExactly(t *testing.T) {
-	exact := newWorld(func(j *checker.Judged, _ int) {
+	exact := newWorld(func(j *checker.Result, _ int) {
 		if crashes(j.Plan) && j.Plan.Seed%4 == 3 {
 			fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
 		}
@@ -60,7 +60,7 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 	require.NoError(t, err)
 	assert.False(t, r.Failures[0].Exact)
 	assert.True(t, r.Failures[1].Exact)
-	drawn := filepath.Join(dir, "seed-1-reproduced", DrawnFile)
+	drawn := filepath.Join(dir, "seed-1-reproduced", GeneratedFile)
 	assert.Equal(t, "bin/lockstep-sim run --plan "+drawn+" --with-mutant readers-pass-writer",
 		r.Failures[1].Replay, "what is enabled is enabled again")
 	var table bytes.Buffer
@@ -75,7 +75,7 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 
 // A failure that recurs only in some runs is shrunk by playing each plan several times.
 func TestFailureIsReproducedWithRetries(t *testing.T) {
-	fast := newWorld(func(j *checker.Judged, play int) {
+	fast := newWorld(func(j *checker.Result, play int) {
 		j.Digest = [32]byte{}
 		if play%3 == 1 && crashes(j.Plan) {
 			fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
@@ -92,6 +92,6 @@ func TestFailureThatDoesNotComeBackIsKept(t *testing.T) {
 	require.Len(t, r.Failures, 1)
 	assert.Contains(t, out, "not reproduced")
 	assert.FileExists(t, filepath.Join(dir, "seed-1", HistoryFile))
-	assert.FileExists(t, filepath.Join(dir, "seed-1", DrawnFile))
+	assert.FileExists(t, filepath.Join(dir, "seed-1", GeneratedFile))
 	assert.NoFileExists(t, filepath.Join(dir, "seed-1", ShrunkFile), "nothing was shrunk")
 }

@@ -54,7 +54,7 @@ func (r Run) Line() string {
 }
 
 // RunOf summarizes a judged run.
-func RunOf(seed uint64, j *checker.Judged) Run {
+func RunOf(seed uint64, j *checker.Result) Run {
 	return Run{
 		Seed: seed, Digest: j.Digest, Verdict: j.Verdict, Findings: j.Findings, Counts: j.Counts,
 		Virtual: j.Result.World.Virtual, Wall: j.Wall,
@@ -63,7 +63,7 @@ func RunOf(seed uint64, j *checker.Judged) Run {
 
 // differ describes how two runs of the same plan differ, or returns "" if they are equal. Runs that
 // exceeded their time limit or have no digest cannot be compared.
-func differ(a, b *checker.Judged) string {
+func differ(a, b *checker.Result) string {
 	if a.Stopped || b.Stopped || a.Digest == (Digest{}) || a.Digest == b.Digest && a.Verdict == b.Verdict {
 		return ""
 	}

@@ -33,10 +33,10 @@ type swarm struct {
 	balancer     *Balancer
 }
 
-// PlayAll plays all seeds, then investigates the failures. If ctx ends, PlayAll immediately returns the
+// RunAll plays all seeds, then investigates the failures. If ctx ends, RunAll immediately returns the
 // results so far, and the report is marked as interrupted. If cfg is invalid, the error wraps ErrConfig.
 // Any other error means that a run could not be played at all; the report is valid even then.
-func PlayAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
+func RunAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -101,12 +101,12 @@ func (s *swarm) done(i int) bool {
 // seed plays the seed at a position. It plays it a second time if the run failed or was selected
 // for a repetition.
 func (s *swarm) seed(ctx context.Context, i int, seed uint64) error {
-	p := s.cfg.Draw(seed)
+	p := s.cfg.Generate(seed)
 	twice := s.cfg.RepeatEvery > 0 && i%s.cfg.RepeatEvery == 0
 	opts := s.cfg.Options()
 	var history bytes.Buffer
 	opts.History = &history
-	j, run, err := PlayOne(ctx, s.deps.Play, seed, p, opts, twice)
+	j, run, err := RunOne(ctx, s.deps.Simulate, seed, p, opts, twice)
 	if err == nil && s.cfg.Histories != "" {
 		file := filepath.Join(s.cfg.Histories, fmt.Sprintf("seed-%d.jsonl", seed))
 		err = cmp.Or(os.MkdirAll(s.cfg.Histories, 0o755), os.WriteFile(file, history.Bytes(), 0o644))
@@ -125,7 +125,7 @@ func (s *swarm) seed(ctx context.Context, i int, seed uint64) error {
 }
 
 // saveFailure saves a failed run that may never fail again, without shrinking it.
-func (s *swarm) saveFailure(run Run, p plan.Plan, history []byte, j *checker.Judged) (err error) {
+func (s *swarm) saveFailure(run Run, p plan.Plan, history []byte, j *checker.Result) (err error) {
 	n := len(p.Decisions())
 	f := Failure{Seed: run.Seed, Class: ClassOf(run.Verdict, run.Findings), Replay: s.cfg.Command(run.Seed), Decisions: n, Left: n}
 	if s.deps.Summary != nil {
@@ -139,10 +139,10 @@ func (s *swarm) saveFailure(run Run, p plan.Plan, history []byte, j *checker.Jud
 	return err
 }
 
-// PlayOne plays the plan of a seed. It plays the plan a second time if the run failed or if twice
+// RunOne plays the plan of a seed. It plays the plan a second time if the run failed or if twice
 // is set.
-func PlayOne(ctx context.Context, play Play, seed uint64, p plan.Plan, opts checker.Options, twice bool) (*checker.Judged, Run, error) {
-	j, again, err := playTwice(ctx, play, p, opts, twice)
+func RunOne(ctx context.Context, play Simulate, seed uint64, p plan.Plan, opts checker.Options, twice bool) (*checker.Result, Run, error) {
+	j, again, err := runTwice(ctx, play, p, opts, twice)
 	if err != nil {
 		return nil, Run{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
 	}
@@ -151,10 +151,10 @@ func PlayOne(ctx context.Context, play Play, seed uint64, p plan.Plan, opts chec
 	return j, run, nil
 }
 
-// playTwice plays a plan, and a second time if always is set or the first run failed. A run without
-// a digest cannot be repeated exactly and is played once. playTwice also reports whether there was
+// runTwice plays a plan, and a second time if always is set or the first run failed. A run without
+// a digest cannot be repeated exactly and is played once. runTwice also reports whether there was
 // a second run. If the two differ, that difference decides the verdict.
-func playTwice(ctx context.Context, play Play, p plan.Plan, opts checker.Options, always bool) (*checker.Judged, bool, error) {
+func runTwice(ctx context.Context, play Simulate, p plan.Plan, opts checker.Options, always bool) (*checker.Result, bool, error) {
 	j, err := play(ctx, p, opts)
 	if err != nil {
 		return nil, false, err

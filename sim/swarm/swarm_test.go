@@ -36,14 +36,14 @@ type world struct {
 	mu    sync.Mutex
 	plays map[string]int
 	// comes changes the result of a run. play counts the runs of the plan from 1.
-	comes func(j *checker.Judged, play int)
+	comes func(j *checker.Result, play int)
 }
 
-func newWorld(comes func(j *checker.Judged, play int)) *world {
+func newWorld(comes func(j *checker.Result, play int)) *world {
 	return &world{plays: map[string]int{}, comes: comes}
 }
 
-func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
+func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -52,22 +52,22 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*c
 	w.plays[text]++
 	n := w.plays[text]
 	w.mu.Unlock()
-	j := &checker.Judged{
+	j := &checker.Result{
 		Plan: p, Verdict: checker.OK, Digest: sha256.Sum256([]byte(text)), History: new(history.Log), Wall: time.Second,
 		Counts:  checker.Counts{Operations: 100, Grants: 50, Expiries: 1, Waits: 20, Leaderships: 2, Acts: 50},
-		Oracles: map[string]oracle.Judgement{},
+		Oracles: map[string]oracle.Assessment{},
 	}
 	j.Result.World.Virtual = time.Minute
 	for _, o := range history.Oracles() {
-		j.Oracles[o] = oracle.Judgement{Checks: 7}
+		j.Oracles[o] = oracle.Assessment{Checks: 7}
 	}
-	j.Oracles[history.OracleReferenceModel] = oracle.Judgement{Checks: 7, Took: 20 * time.Millisecond}
+	j.Oracles[history.OracleReferenceModel] = oracle.Assessment{Checks: 7, Took: 20 * time.Millisecond}
 	for _, m := range probe.AllCoverage() {
 		j.Result.Marks = append(j.Result.Marks, probe.Count{Mark: m.String(), Times: 3})
 	}
-	j.Result.Inside.Rules = map[string]uint64{}
+	j.Result.Monitors.Rules = map[string]uint64{}
 	for _, rule := range monitors.Rules() {
-		j.Result.Inside.Rules[rule] = 2
+		j.Result.Monitors.Rules[rule] = 2
 	}
 	for _, f := range p.Faults {
 		if !slices.ContainsFunc(j.Result.World.Faults, func(t nemesis.Tally) bool { return t.Kind == f.Kind() }) {
@@ -83,7 +83,7 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*c
 	return j, nil
 }
 
-func fails(j *checker.Judged, verdict checker.Verdict, oracle, says string) {
+func fails(j *checker.Result, verdict checker.Verdict, oracle, says string) {
 	j.Verdict = verdict
 	j.Findings = append(j.Findings, checker.Finding{Oracle: oracle, Says: says})
 }
@@ -92,10 +92,10 @@ func runSwarm(t *testing.T, cfg Config, w *world) (*Report, string) {
 	t.Helper()
 	var out bytes.Buffer
 	cfg.Workers = max(cfg.Workers, 2)
-	r, err := PlayAll(t.Context(), cfg, Deps{
-		Play: w.play, Now: clockwork.NewRealClock().Now, Out: &out,
-		Page:    func(w io.Writer, _ *checker.Judged) error { _, err := io.WriteString(w, "<html>"); return err },
-		Summary: func(*checker.Judged) []string { return []string{"Once upon a time."} },
+	r, err := RunAll(t.Context(), cfg, Deps{
+		Simulate: w.play, Now: clockwork.NewRealClock().Now, Out: &out,
+		Page:    func(w io.Writer, _ *checker.Result) error { _, err := io.WriteString(w, "<html>"); return err },
+		Summary: func(*checker.Result) []string { return []string{"Once upon a time."} },
 	})
 	require.NoError(t, err)
 	return r, out.String()
@@ -144,7 +144,7 @@ func TestHistoriesAreKept(t *testing.T) {
 }
 
 func TestDifferentSecondRunIsAFailure(t *testing.T) {
-	w := newWorld(func(j *checker.Judged, play int) {
+	w := newWorld(func(j *checker.Result, play int) {
 		j.History.Lines = []history.Line{{Seq: 1, Event: history.Role{Node: "n1", Term: uint64(play)}}}
 		j.Digest[0] = byte(play)
 	})
@@ -158,7 +158,7 @@ func TestDifferentSecondRunIsAFailure(t *testing.T) {
 
 // The digest of a run that exceeded its time limit means nothing.
 func TestStoppedRunsAreNotCompared(t *testing.T) {
-	w := newWorld(func(j *checker.Judged, play int) {
+	w := newWorld(func(j *checker.Result, play int) {
 		j.Digest[0], j.Stopped = byte(play), true
 		fails(j, checker.Crash, checker.Program, "took too long")
 	})
@@ -168,11 +168,11 @@ func TestStoppedRunsAreNotCompared(t *testing.T) {
 }
 
 func TestWorstRunSpeaksForTheSwarm(t *testing.T) {
-	w := newWorld(func(j *checker.Judged, _ int) {
+	w := newWorld(func(j *checker.Result, _ int) {
 		switch {
-		case j.Plan.String() == (Recipe{}).Draw(3).String():
+		case j.Plan.String() == (Recipe{}).Generate(3).String():
 			fails(j, checker.Liveness, history.OracleLiveness, "nothing happened")
-		case j.Plan.String() == (Recipe{}).Draw(5).String():
+		case j.Plan.String() == (Recipe{}).Generate(5).String():
 			fails(j, checker.Safety, history.OracleFencing, "two have token 7")
 		}
 	})
@@ -192,7 +192,7 @@ func TestFailureIsShrunkAndWrittenDown(t *testing.T) {
 	bad := func(p plan.Plan) bool {
 		return len(p.Workers) > 0 && slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind() == "pause-leader" })
 	}
-	w := newWorld(func(j *checker.Judged, _ int) {
+	w := newWorld(func(j *checker.Result, _ int) {
 		if bad(j.Plan) {
 			fails(j, checker.Safety, history.OracleExclusion, "two consider /a valid")
 		}
@@ -226,9 +226,9 @@ func TestFailureIsShrunkAndWrittenDown(t *testing.T) {
 // A run without a digest cannot be repeated exactly. Its failure is written down without shrinking.
 func TestWhatHasNoDigestIsWrittenDownAsItWas(t *testing.T) {
 	dir := t.TempDir()
-	w := newWorld(func(j *checker.Judged, play int) {
+	w := newWorld(func(j *checker.Result, play int) {
 		j.Digest = [32]byte{}
-		if play == 1 && j.Plan.Seed == plan.Draw(2, plan.Limits{}).Seed {
+		if play == 1 && j.Plan.Seed == plan.Generate(2, plan.Limits{}).Seed {
 			fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
@@ -244,14 +244,14 @@ func TestWhatHasNoDigestIsWrittenDownAsItWas(t *testing.T) {
 }
 
 func TestShrinkingKeepsTheClass(t *testing.T) {
-	w := newWorld(func(j *checker.Judged, _ int) {
+	w := newWorld(func(j *checker.Result, _ int) {
 		if len(j.Plan.Faults) > 3 {
 			fails(j, checker.Safety, history.OracleReferenceModel, "wrong")
 			return
 		}
 		fails(j, checker.Liveness, history.OracleLiveness, "stuck")
 	})
-	p := Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=split", "shape=isolate", "pause"}}}.Draw(1)
+	p := Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=split", "shape=isolate", "pause"}}}.Generate(1)
 	require.Greater(t, len(p.Faults), 3)
 	class := Class{Verdict: checker.Safety, Oracle: history.OracleReferenceModel}
 	small := Shrink(t.Context(), w.play, p, class, checker.Options{}, plan.Budget{Runs: 3000})
@@ -270,13 +270,13 @@ func TestCrashesAreOfOneClassByTheirWords(t *testing.T) {
 
 func TestGates(t *testing.T) {
 	testenv.Slow(t, "generates many plans")
-	never := func(kind string) func(j *checker.Judged, _ int) {
-		return func(j *checker.Judged, _ int) {
+	never := func(kind string) func(j *checker.Result, _ int) {
+		return func(j *checker.Result, _ int) {
 			j.Result.World.Faults = slices.DeleteFunc(j.Result.World.Faults, func(t nemesis.Tally) bool { return t.Kind == kind })
 		}
 	}
-	unmarked := func(j *checker.Judged, _ int) { j.Result.Marks[0].Times = 0 }
-	idle := func(j *checker.Judged, _ int) { delete(j.Oracles, history.OracleWatches) }
+	unmarked := func(j *checker.Result, _ int) { j.Result.Marks[0].Times = 0 }
+	idle := func(j *checker.Result, _ int) { delete(j.Oracles, history.OracleWatches) }
 	first := probe.AllCoverage()[0].String()
 	chance, coverage := Config{Gates: true}, Config{Coverage: true}
 	budget := Config{Coverage: true, MinRuns: 20}
@@ -284,14 +284,14 @@ func TestGates(t *testing.T) {
 		name  string
 		cfg   Config
 		seeds int
-		comes func(j *checker.Judged, _ int)
+		comes func(j *checker.Result, _ int)
 		want  string
 	}{
 		{"a fault that never fires", chance, 230, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a shape that never fires", chance, 230, never("partition shape=blackout"), "the fault partition shape=blackout never fired"},
 		{"few seeds prove nothing", chance, 20, never("pause-leader"), ""},
-		{"no expiries", chance, 10, func(j *checker.Judged, _ int) { j.Counts.Expiries = 0 }, "no session expired"},
-		{"few grants", chance, 10, func(j *checker.Judged, _ int) { j.Counts.Grants = 2 }, "20 grants together"},
+		{"no expiries", chance, 10, func(j *checker.Result, _ int) { j.Counts.Expiries = 0 }, "no session expired"},
+		{"few grants", chance, 10, func(j *checker.Result, _ int) { j.Counts.Grants = 2 }, "20 grants together"},
 		{"a mark that is never reached", chance, 320, unmarked, "1 marks were not reached in 320 runs: " + first}, // 20 are federations
 		{"few seeds miss marks", chance, 20, unmarked, ""},
 		{"an oracle that compares nothing", chance, 10, idle, "watches compared nothing in 10 runs"},
@@ -301,11 +301,11 @@ func TestGates(t *testing.T) {
 		{"a fault is not covered", coverage, 60, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
 		{
-			"a guest without marks", coverage, 60, func(j *checker.Judged, _ int) { j.Result.Marks = nil },
+			"a guest without marks", coverage, 60, func(j *checker.Result, _ int) { j.Result.Marks = nil },
 			fmt.Sprintf("%d marks were not reached", len(probe.AllCoverage())),
 		},
 		{"an oracle is not covered", coverage, 60, idle, "watches compared nothing in 60 runs"},
-		{"a disabled oracle", Config{Coverage: true, MinRuns: 20, Recipe: Recipe{Silent: []string{history.OracleWatches}}}, 2000, idle, ""},
+		{"a disabled oracle", Config{Coverage: true, MinRuns: 20, Recipe: Recipe{Disabled: []string{history.OracleWatches}}}, 2000, idle, ""},
 		{
 			"no fault is possible", Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Calm: true}}}, 2, nil, "no kind of fault was possible",
 		},
@@ -341,8 +341,8 @@ func TestInterruptedSwarmTellsWhatItHas(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	w := newWorld(nil)
 	n := 0
-	r, err := PlayAll(ctx, Config{Seeds: SeedsFrom(1, 50), Workers: 1, Gates: true},
-		Deps{Now: clockwork.NewRealClock().Now, Play: func(ctx context.Context, p plan.Plan, o checker.Options) (*checker.Judged, error) {
+	r, err := RunAll(ctx, Config{Seeds: SeedsFrom(1, 50), Workers: 1, Gates: true},
+		Deps{Now: clockwork.NewRealClock().Now, Simulate: func(ctx context.Context, p plan.Plan, o checker.Options) (*checker.Result, error) {
 			n++
 			if n == 5 {
 				cancel()
@@ -357,8 +357,8 @@ func TestInterruptedSwarmTellsWhatItHas(t *testing.T) {
 
 func TestPlayThatBreaksEndsTheSwarm(t *testing.T) {
 	broken := errors.New("broken")
-	_, err := PlayAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 2},
-		Deps{Now: clockwork.NewRealClock().Now, Play: func(context.Context, plan.Plan, checker.Options) (*checker.Judged, error) {
+	_, err := RunAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 2},
+		Deps{Now: clockwork.NewRealClock().Now, Simulate: func(context.Context, plan.Plan, checker.Options) (*checker.Result, error) {
 			return nil, broken
 		}})
 	require.ErrorIs(t, err, broken)
@@ -366,15 +366,15 @@ func TestPlayThatBreaksEndsTheSwarm(t *testing.T) {
 
 func TestNoRunBeginsAfterTheTime(t *testing.T) {
 	now := time.Unix(0, 0)
-	w := newWorld(func(*checker.Judged, int) { now = now.Add(time.Second) })
-	r, err := PlayAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 1, TimeLimit: 3 * time.Second},
-		Deps{Now: func() time.Time { return now }, Play: w.play})
+	w := newWorld(func(*checker.Result, int) { now = now.Add(time.Second) })
+	r, err := RunAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 1, TimeLimit: 3 * time.Second},
+		Deps{Now: func() time.Time { return now }, Simulate: w.play})
 	require.NoError(t, err)
 	assert.Len(t, r.Runs, 3)
 	assert.Equal(t, 50, r.Planned)
 }
 
-func TestConfigIsRefused(t *testing.T) {
+func TestConfigIsRejected(t *testing.T) {
 	good := DefaultConfig(2)
 	good.Seeds = []uint64{1}
 	require.NoError(t, good.Validate())

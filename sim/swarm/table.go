@@ -42,7 +42,7 @@ func (r *Report) writeRuns(b *strings.Builder) {
 	t.add("of unknown outcome", number(c.Unknown), "waits", number(c.Waits))
 	t.add("grants", number(c.Grants), "expiries", number(c.Expiries))
 	t.add("leader changes", number(max(c.Leaderships-len(r.Runs), 0)), "events watched", number(c.Watched))
-	t.add("acts on resources", number(c.Acts), "refused by fences", number(c.Stale))
+	t.add("acts on resources", number(c.Acts), "rejected by fences", number(c.Stale))
 	t.add("overlapping validity", number(c.Overlaps), "leases", number(c.Leases))
 	t.add("faults", number(c.Faults), "oracles' share of real time", percent(r.OracleShare()))
 	b.WriteString("\n")

@@ -21,24 +21,24 @@ func stored(t *testing.T) *history.Log {
 }
 
 // grantedTwice returns a run in which a worker is granted a lock that another holds.
-func grantedTwice(t *testing.T, worker string) *checker.Judged {
+func grantedTwice(t *testing.T, worker string) *checker.Result {
 	t.Helper()
 	log := stored(t)
-	const refused = 6
+	const rejected = 6
 	for i, l := range log.Lines {
-		if e, is := l.Event.(history.Call); is && e.Op == refused {
+		if e, is := l.Event.(history.Call); is && e.Op == rejected {
 			e.Worker = worker
 			log.Lines[i].Event = e
 		}
-		if e, is := l.Event.(history.Return); is && e.Op == refused {
+		if e, is := l.Event.(history.Return); is && e.Op == rejected {
 			log.Lines[i].Event = history.Return{Op: e.Op, Outcome: history.OutcomeOK, Session: 3, Token: 2, Floor: 1}
 		}
 	}
-	return &checker.Judged{Verdict: checker.Safety, History: log}
+	return &checker.Result{Verdict: checker.Safety, History: log}
 }
 
 func TestOnlyALockWithoutAnOrderHasPorcupinesPage(t *testing.T) {
-	require.Empty(t, draw(t, &checker.Judged{History: stored(t)}).orders())
+	require.Empty(t, draw(t, &checker.Result{History: stored(t)}).orders())
 
 	d := draw(t, grantedTwice(t, "c2/w2"))
 	require.Equal(t, "operations on /jobs/1", textOf(d.all("button")[0]))

@@ -57,7 +57,7 @@ type page struct {
 // Page writes a run as one self-contained HTML page. It shows the findings, the command that
 // replays the run, the summary and a timeline. The reader can open Porcupine's page of a lock or
 // value whose operations have no order. Page returns only errors of the writer.
-func Page(w io.Writer, j *checker.Judged) error {
+func Page(w io.Writer, j *checker.Result) error {
 	r := newRun(j.History)
 	p := page{
 		Verdict: j.Verdict, Headline: "Nothing was found.", Command: replay(j, r), PlanFile: PlanFile,
@@ -138,7 +138,7 @@ func (p *page) draw(r *run, f checker.Finding) {
 
 // replay returns the command that plays the run again from the plan that the page offers. With real
 // processes the result may differ.
-func replay(j *checker.Judged, r *run) string {
+func replay(j *checker.Result, r *run) string {
 	command := "bin/lockstep-sim run --plan " + PlanFile
 	if r.Header().Target == history.TargetProcess {
 		command = "bin/lockstep-sim chaos --plan " + PlanFile

@@ -29,7 +29,7 @@ type drawn struct {
 	root *html.Node
 }
 
-func draw(t testing.TB, j *checker.Judged) drawn {
+func draw(t testing.TB, j *checker.Result) drawn {
 	t.Helper()
 	var b bytes.Buffer
 	require.NoError(t, Page(&b, j))
@@ -67,7 +67,7 @@ func (d drawn) orders() (pages []string) {
 }
 
 // partition returns the run in which two clients hold valid grants after a partition.
-func partition(t testing.TB) *checker.Judged {
+func partition(t testing.TB) *checker.Result {
 	t.Helper()
 	text, err := os.ReadFile("testdata/summaries/two_holders_after_a_partition.txt")
 	require.NoError(t, err)
@@ -105,7 +105,7 @@ func TestPageNeedsNothingElse(t *testing.T) {
 		require.Empty(t, d.all(name))
 	}
 	require.NotRegexp(t, regexp.MustCompile(`src=|@import|url\(`), d.text)
-	require.NotContains(t, d.text, "ZgotmplZ", "the template refused a value")
+	require.NotContains(t, d.text, "ZgotmplZ", "the template rejected a value")
 }
 
 func TestTimelineHasWhatLasts(t *testing.T) {
@@ -172,7 +172,7 @@ func TestPageWithoutAFindingOrAHistory(t *testing.T) {
 	j.Findings, j.Verdict = nil, checker.OK
 	require.Equal(t, "Nothing was found.", textOf(draw(t, j).all("h1")[0]))
 	for _, log := range []*history.Log{nil, {}} {
-		d := draw(t, &checker.Judged{
+		d := draw(t, &checker.Result{
 			Verdict: checker.Crash, History: log, Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh\n\ngoroutine 1"}},
 		})
 		require.Equal(t, "panic: oh", textOf(d.all("h1")[0]))
@@ -188,7 +188,7 @@ type broken struct{}
 func (broken) Write([]byte) (int, error) { return 0, io.ErrShortWrite }
 
 // big returns a run of about n events, in which clients take turns at seven locks.
-func big(n int) *checker.Judged {
+func big(n int) *checker.Result {
 	var log history.Log
 	now := time.Duration(0)
 	r := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, &log)
@@ -225,7 +225,7 @@ func big(n int) *checker.Judged {
 		r.Record(history.Return{Op: op + 1, Outcome: history.OutcomeOK})
 	}
 	end := uint64(len(log.Lines))
-	return &checker.Judged{
+	return &checker.Result{
 		Verdict: checker.Safety, History: &log,
 		Findings: []checker.Finding{{Oracle: "fencing", Says: "something about /orders/3", Seqs: []uint64{end - 40, end - 30}}},
 	}
@@ -283,7 +283,7 @@ func FuzzPage(f *testing.F) {
 			log.Lines = append(log.Lines, l)
 		}
 		for _, oracle := range []string{"exclusion", "liveness", "watches", "replica-state", "?"} {
-			j := &checker.Judged{
+			j := &checker.Result{
 				Verdict: checker.Safety, History: log,
 				Findings: []checker.Finding{{
 					Oracle: oracle, Says: says, Seqs: []uint64{seq, 1, seq / 2}, After: seq / 3, Liveness: oracle == "liveness",

@@ -136,10 +136,10 @@ func fields(t testing.TB, kind string, words []string) map[string]any {
 }
 
 // judged returns the run of a script, with one finding.
-func judged(t testing.TB, script, oracle, says string) *checker.Judged {
+func judged(t testing.TB, script, oracle, says string) *checker.Result {
 	t.Helper()
 	log, marked, after := readScript(t, script)
-	j := &checker.Judged{
+	j := &checker.Result{
 		Verdict: checker.Safety, History: log,
 		Findings: []checker.Finding{{Oracle: oracle, Says: says, Seqs: marked, After: after, Liveness: oracle == "liveness"}},
 	}

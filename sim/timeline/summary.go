@@ -21,7 +21,7 @@ const (
 
 // Summary returns the events that explain the first finding, one a line, with their times. It is
 // empty if there is no finding or no history.
-func Summary(j *checker.Judged) []string {
+func Summary(j *checker.Result) []string {
 	if len(j.Findings) == 0 {
 		return nil
 	}
@@ -196,7 +196,7 @@ func baseWeight(event fmt.Stringer, f checker.Finding) float64 {
 		if e.State == history.SessionAlive {
 			return -1
 		}
-	case history.Header, history.Request, history.Answer, history.Entry, history.Impairment, history.Members:
+	case history.Header, history.Request, history.Response, history.Entry, history.Impairment, history.Members:
 		return -1
 	}
 	return 0

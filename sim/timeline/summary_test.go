@@ -34,11 +34,12 @@ func TestStories(t *testing.T) {
 }
 
 func TestNoFindingNoSummary(t *testing.T) {
-	require.Empty(t, Summary(&checker.Judged{Verdict: checker.OK, History: new(history.Log)}))
-	require.Empty(t, Summary(&checker.Judged{Verdict: checker.OK}))
+	require.Empty(t, Summary(&checker.Result{Verdict: checker.OK, History: new(history.Log)}))
+	require.Empty(t, Summary(&checker.Result{Verdict: checker.OK}))
 }
 
 func TestSummaryOfACrashWithoutHistory(t *testing.T) {
-	j := &checker.Judged{Verdict: checker.Crash, History: new(history.Log), Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh"}}}
+	j := &checker.Result{Verdict: checker.Crash, History: new(history.Log),
+		Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh"}}}
 	require.Empty(t, Summary(j))
 }

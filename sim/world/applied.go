@@ -21,7 +21,7 @@ import (
 // applied observes every entry that a node's process applies. The world records each entry once.
 type applied struct {
 	node *node
-	gate *sandbox.Gate
+	gate *sandbox.Sandbox
 	// votes and applies record the process's first vote and first applied entry.
 	votes, applies sync.Once
 }
@@ -45,14 +45,14 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 	if lag := time.Duration(s.node.lag.Load()); lag > 0 {
 		defer time.Sleep(lag) //nolint:forbidigo // the guest's time is the world's
 	}
-	inside := w.deps.Inside
+	inside := w.deps.Monitors
 	inside.ApplyingEntry(s.node.name, a.Entry, sumOf(a.Entry))
 	inside.Applied(s.node.name, e)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s.node.saw(e)
 	inside.Serving(func(m *serving.Monitor) { m.Applied(s.node.name, e, a, s.node.voters) })
-	s.node.takesPart = true // a leader told it that the entry is committed
+	s.node.hasJoined = true // a leader told it that the entry is committed
 	if index <= w.entries {
 		return // recorded by another node, or by this one before a restart
 	}
@@ -71,7 +71,7 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 			inside.LeaderBegan(s.node.name, tracker.Node, tracker.Term)
 			w.deps.Record.Record(history.Role{Node: tracker.Node, Term: tracker.Term, Leader: true, Leadership: true})
 		}
-		if c.Kind() == engine.KindSilent {
+		if c.Kind() == engine.KindUnresponsive {
 			w.nemesis.Happened(fault.EventSilence, "")
 		}
 	}
@@ -98,7 +98,7 @@ func (s *applied) Restored(e *engine.Engine) {
 	if s.gate.Closed() || s.node.intruder {
 		return
 	}
-	s.node.world.deps.Inside.Restored(s.node.name, e)
+	s.node.world.deps.Monitors.Restored(s.node.name, e)
 	s.node.world.mu.Lock()
 	defer s.node.world.mu.Unlock()
 	s.node.saw(e)
@@ -107,7 +107,7 @@ func (s *applied) Restored(e *engine.Engine) {
 // stores wraps the stores so that the world sees what the process writes.
 func (s *applied) stores(stores raftwire.Stores) raftwire.Stores {
 	if !s.node.intruder {
-		stores = s.node.world.deps.Inside.Stores(s.node.name, stores, s.node.disk.Durable())
+		stores = s.node.world.deps.Monitors.Stores(s.node.name, stores, s.node.disk.Durable())
 		stores.Log = &eventLog{stores.Log, s.node, s.gate}
 		stores.Stable = eventStable{stores.Stable, s.node}
 	}

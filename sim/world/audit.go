@@ -20,7 +20,7 @@ type auditFile struct{ last, through audit.Position }
 type auditLog struct {
 	*audit.Collector
 	node *node
-	gate *sandbox.Gate
+	gate *sandbox.Sandbox
 	// The goroutine that applies entries uses these.
 	translator audit.Translator
 	batch      audit.Batch
@@ -29,7 +29,7 @@ type auditLog struct {
 
 var _ audit.Log = (*auditLog)(nil)
 
-func (n *node) openAudit(g *sandbox.Gate) *auditLog {
+func (n *node) openAudit(g *sandbox.Sandbox) *auditLog {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	f := n.audited
@@ -51,10 +51,10 @@ func (l *auditLog) Applied(e *engine.Engine, a *replica.Applied) {
 	}
 	l.translator.Records(l.batch, func(r *audit.Record) {
 		n.audited.last = r.Position
-		w.deps.Inside.Audited(n.name, r)
+		w.deps.Monitors.Audited(n.name, r)
 	})
 	n.audited.through = l.batch.Through
-	w.deps.Inside.AuditedThrough(n.name, l.batch.Through.Index)
+	w.deps.Monitors.AuditedThrough(n.name, l.batch.Through.Index)
 }
 
 // Search implements audit.Log. No simulated client asks.

@@ -63,7 +63,7 @@ func (w *World) StartClient(name string) error {
 	c.orders, c.undelivered = make(chan fault.Order, maxOrders), nil
 	w.deps.Record.Record(history.Process{Name: name, Fate: history.ProcessStarted, Principal: c.principal})
 	for _, cluster := range w.clusters {
-		cluster.deps.Inside.Serving(func(m *serving.Monitor) { m.ClientStarted(name, c.clocks.Clocks(sandbox.New())) })
+		cluster.deps.Monitors.Serving(func(m *serving.Monitor) { m.ClientStarted(name, c.clocks.Clocks(sandbox.New())) })
 	}
 	cfg := workload.Config{Plan: w.plan, Client: name, Incarnation: int(c.incarnation)}
 	go c.run(ctx, g, w.net.hosts[name].enter(), cfg, c.orders)
@@ -71,7 +71,7 @@ func (w *World) StartClient(name string) error {
 }
 
 // run executes one client process.
-func (c *process) run(ctx context.Context, g *sandbox.Gate, host transport.Network, cfg workload.Config, orders <-chan fault.Order) {
+func (c *process) run(ctx context.Context, g *sandbox.Sandbox, host transport.Network, cfg workload.Config, orders <-chan fault.Order) {
 	w := c.world
 	leakcheck.Label(c.label(uint64(cfg.Incarnation)))
 	network := g.Network(host, w.delays.here)
@@ -121,7 +121,9 @@ func (c *process) run(ctx context.Context, g *sandbox.Gate, host transport.Netwo
 }
 
 // open creates a client of the process. If only names a node, the client dials no other.
-func (c *process) open(ctx context.Context, g *sandbox.Gate, net transport.Network, incarnation uint64, only string) (*client.Client, error) {
+func (c *process) open(
+	ctx context.Context, g *sandbox.Sandbox, net transport.Network, incarnation uint64, only string,
+) (*client.Client, error) {
 	w := c.world
 	cfg := w.clientConfig()
 	if n, err := w.node(only); err == nil {

@@ -38,7 +38,7 @@ func (d *dispatcher) Record(event history.Event) {
 	d.next.Record(history.In{Cluster: cluster, Event: e})
 	for _, w := range d.run.clusters {
 		if w.name == cluster || e.Kind() == history.KindImpairment {
-			w.deps.Inside.Serving(func(m *serving.Monitor) { m.Recorded(e) })
+			w.deps.Monitors.Serving(func(m *serving.Monitor) { m.Recorded(e) })
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 type eventLog struct {
 	raft.LogStore
 	node *node
-	gate *sandbox.Gate
+	gate *sandbox.Sandbox
 }
 
 var _ raft.MonotonicLogStore = (*eventLog)(nil)
@@ -31,7 +31,7 @@ func (l *eventLog) IsMonotonic() bool {
 // StoreLogs implements raft.LogStore.
 func (l *eventLog) StoreLogs(entries []*raft.Log) error {
 	if !l.gate.Closed() {
-		l.node.world.deps.Inside.Serving(func(m *serving.Monitor) { m.Storing(l.node.name, entries) })
+		l.node.world.deps.Monitors.Serving(func(m *serving.Monitor) { m.Storing(l.node.name, entries) })
 	}
 	if entries[0].Type == raft.LogCommand && l.node.raftStatus().State == raftwire.Leader {
 		l.node.world.nemesis.Happened(fault.EventAppending, l.node.name)

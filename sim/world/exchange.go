@@ -64,7 +64,7 @@ func (n *node) insert(c disk.Contents, holds history.DiskHolds) {
 	n.traces = ""
 	n.oldCopy = holds == history.HoldsOldCopy
 	n.foreign, n.audited = holds != history.HoldsOwn, auditFile{}
-	n.world.deps.Inside.Exchanged(n.name)
+	n.world.deps.Monitors.Exchanged(n.name)
 	n.world.deps.Record.Record(history.Disk{Name: n.name, Holds: holds})
 }
 

@@ -26,7 +26,7 @@ const (
 
 // serveRedis runs the production gateway beside a node, if the plan has callers for it. It returns the context for the node, which
 // stops after the gateway, as in lockstepd.
-func (n *node) serveRedis(ctx context.Context, g *sandbox.Gate, process *nodes.Node, logger *slog.Logger) context.Context {
+func (n *node) serveRedis(ctx context.Context, g *sandbox.Sandbox, process *nodes.Node, logger *slog.Logger) context.Context {
 	if !n.world.plan.UsesRedis() {
 		return ctx
 	}
@@ -44,7 +44,7 @@ func (n *node) serveRedis(ctx context.Context, g *sandbox.Gate, process *nodes.N
 }
 
 // serveHTTP runs the production HTTP API beside a node, if the plan has callers for it. Like net/http, it runs on true time.
-func (n *node) serveHTTP(g *sandbox.Gate, process *nodes.Node, logger *slog.Logger) {
+func (n *node) serveHTTP(g *sandbox.Sandbox, process *nodes.Node, logger *slog.Logger) {
 	if n.world.plan.UsesHTTP() {
 		server := httpapi.New(httpapi.Config{}, process, clockwork.NewRealClock(), logger)
 		n.owns(g, server)
@@ -53,7 +53,7 @@ func (n *node) serveHTTP(g *sandbox.Gate, process *nodes.Node, logger *slog.Logg
 }
 
 // accept passes the connections of a port to serve, until the process ends.
-func (n *node) accept(g *sandbox.Gate, port string, serve func(*gatewayConn)) {
+func (n *node) accept(g *sandbox.Sandbox, port string, serve func(*gatewayConn)) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,7 +72,7 @@ func (n *node) accept(g *sandbox.Gate, port string, serve func(*gatewayConn)) {
 }
 
 // dial connects a client process to a gateway of a node.
-func (c *process) dial(ctx context.Context, g *sandbox.Gate, node, gatewayPort string) (net.Conn, error) {
+func (c *process) dial(ctx context.Context, g *sandbox.Sandbox, node, gatewayPort string) (net.Conn, error) {
 	w := c.world
 	g.Pass()
 	socket, err := w.net.hosts[c.name].tcp.Sockets().Dial(ctx, strings.TrimSuffix(w.address(node), port)+gatewayPort)
@@ -105,7 +105,7 @@ func (c *process) rushes(node string) bool {
 	}
 	const lag = 4 // entries
 	leader, n := w.Leader(), states[node]
-	serves := n.Member && n.Running && !n.Paused && n.TakesPart && n.Applied+lag >= states[leader].Applied
+	serves := n.Member && n.Running && !n.Paused && n.HasJoined && n.Applied+lag >= states[leader].Applied
 	if !serves || leader == "" || w.apart(node, leader) || w.apart(c.name, node) {
 		return false
 	}

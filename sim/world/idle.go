@@ -28,7 +28,7 @@ func (m *machine) label(incarnation uint64) string {
 }
 
 // owns makes an object a root of the census of the process with the gate g.
-func (m *machine) owns(g *sandbox.Gate, root any) {
+func (m *machine) owns(g *sandbox.Sandbox, root any) {
 	m.world.mu.Lock()
 	defer m.world.mu.Unlock()
 	if m.gate == g {
@@ -37,7 +37,7 @@ func (m *machine) owns(g *sandbox.Gate, root any) {
 }
 
 // linger keeps a process whose work is done alive until the census has seen it, unless the run is not healed yet.
-func (c *process) linger(ctx context.Context, g *sandbox.Gate, until <-chan struct{}) {
+func (c *process) linger(ctx context.Context, g *sandbox.Sandbox, until <-chan struct{}) {
 	select {
 	case <-c.world.healed:
 	default:
@@ -51,14 +51,14 @@ func (c *process) linger(ctx context.Context, g *sandbox.Gate, until <-chan stru
 }
 
 // idle is called when the workers of a process are done, and its client is still open.
-func (c *process) idle(ctx context.Context, g *sandbox.Gate, open *client.Client) {
+func (c *process) idle(ctx context.Context, g *sandbox.Sandbox, open *client.Client) {
 	c.owns(g, open)
 	c.setDone(g, true)
 	c.linger(ctx, g, c.world.closeClients)
 	c.setDone(g, false) // Close must return, too
 }
 
-func (c *process) setDone(g *sandbox.Gate, done bool) {
+func (c *process) setDone(g *sandbox.Sandbox, done bool) {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
 	if c.gate == g {
@@ -68,13 +68,13 @@ func (c *process) setDone(g *sandbox.Gate, done bool) {
 
 // idleSession looks for leaks in a session of a core client, whose workers have released their locks. It does not judge a session that
 // still has a grant.
-func (c *process) idleSession(ctx context.Context, g *sandbox.Gate, s *client.Session) {
+func (c *process) idleSession(ctx context.Context, g *sandbox.Sandbox, s *client.Session) {
 	w := c.world
 	if !slices.Contains(w.core.Clients, c.name) {
 		return
 	}
 	defer g.Pass()
-	idleness := w.deps.Inside.Idleness(len(w.nodes), 0 /* unhealed */, 1 /* connections */)
+	idleness := w.deps.Monitors.Idleness(len(w.nodes), 0 /* unhealed */, 1 /* connections */)
 	skip := func(name string) bool { // other sessions may be busy
 		return name == "client.Cluster" || name == "client.link" || name == "client.conn" || idleness.Skips(name)
 	}
@@ -88,7 +88,7 @@ func (c *process) idleSession(ctx context.Context, g *sandbox.Gate, s *client.Se
 		}
 	}
 	if s.Context().Err() == nil {
-		idleness.Judge("while a session is idle")
+		idleness.Check("while a session is idle")
 	}
 }
 
@@ -142,7 +142,7 @@ func (w *World) awaitIdle(ctx context.Context, machines []*machine, connections 
 			unhealed++
 		}
 	}
-	idleness := w.deps.Inside.Idleness(len(w.allNodes())+len(w.intruders), unhealed, connections)
+	idleness := w.deps.Monitors.Idleness(len(w.allNodes())+len(w.intruders), unhealed, connections)
 	if w.plan.UsesDefaultSessions() {
 		idleness.AllowSessions()
 	}
@@ -155,13 +155,15 @@ func (w *World) awaitIdle(ctx context.Context, machines []*machine, connections 
 		idle = w.sample(idleness, machines, "fields", func(m *machine) leakcheck.Counts { return m.census(idleness.Skips) })
 		if idle || waited > w.plan.Settings.LiveWithin/4 { // a sample of goroutines is expensive
 			goroutines := leakcheck.Goroutines(idleness.Skips)
-			idle = w.sample(idleness, machines, "goroutines", func(m *machine) leakcheck.Counts { return goroutines[m.label(m.incarnation)] }) && idle
+			idle = w.sample(idleness, machines, "goroutines", func(m *machine) leakcheck.Counts {
+				return goroutines[m.label(m.incarnation)]
+			}) && idle
 		}
 		if waited > kernelKeepAlive {
 			w.net.tcp.EndHalfOpen()
 		}
 	}
-	idleness.Judge(when)
+	idleness.Check(when)
 	return nil
 }
 

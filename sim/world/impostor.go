@@ -11,7 +11,7 @@ import (
 	"lockstep/transport"
 )
 
-// attackInterval is the pause between two attempts of an impostor, and attackTimeout how long it waits for an answer.
+// attackInterval is the pause between two attempts of an impostor, and attackTimeout how long it waits for a response.
 const (
 	attackInterval = 50 * time.Millisecond
 	attackTimeout  = 5 * time.Second
@@ -68,14 +68,14 @@ func (l *impostor) attack(ctx context.Context, target string, threatens bool) {
 			Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: l.world.operator.name, RelayedConnection: 1,
 		}},
 	} {
-		if answer := l.sendHello(ctx, target, wants.purpose, wants.hello); answer != nil {
-			l.world.deps.Record.Record(history.Part{Name: l.name, As: wants.as, Cluster: answer.GetClusterId()})
+		if response := l.sendHello(ctx, target, wants.purpose, wants.hello); response != nil {
+			l.world.deps.Record.Record(history.Part{Name: l.name, As: wants.as, Cluster: response.GetClusterId()})
 		}
 	}
 }
 
-// sendHello sends a Hello and returns the answer, or nil if it is a refusal. Nodes close the connection after they have
-// refused a node, so the next Hello gets another one.
+// sendHello sends a Hello and returns the response, or nil if it is a rejection. Nodes close the connection after they have
+// rejected a node, so the next Hello gets another one.
 func (l *impostor) sendHello(ctx context.Context, target string, purpose transport.Purpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
 	if l.conn == nil {
 		conn, err := l.net.Dial(ctx, l.world.address(target))

@@ -48,7 +48,7 @@ func (w *World) inspect(ctx context.Context) {
 		for _, n := range w.allNodes() {
 			h := w.net.hosts[n.name]
 			if n.process != nil && !h.paused && !n.preempted && w.Now() >= max(n.lateTimersUntil, h.disturbed+inspectInterval) {
-				n.world.deps.Inside.Ran(n.name, inspectInterval, w.plan.Settings.WriteDeadline, n.hardships(0))
+				n.world.deps.Monitors.Ran(n.name, inspectInterval, w.plan.Settings.WriteDeadline, n.hardships(0))
 			}
 		}
 		w.mu.Unlock()
@@ -58,7 +58,8 @@ func (w *World) inspect(ctx context.Context) {
 // hardships returns what faults have done to the node's process. Delays count until a while after their end. The caller holds world.mu.
 func (n *node) hardships(while time.Duration) monitors.Hardships {
 	lately := n.delayedUntil > 0 && n.world.Now() <= n.delayedUntil+while
-	return monitors.Hardships{FailingDisk: n.hadFailingDisk, OldCopy: n.oldCopy, Delayed: n.badDisk || n.preempted || n.gate.Paused() || lately}
+	return monitors.Hardships{FailingDisk: n.hadFailingDisk, OldCopy: n.oldCopy, Delayed: n.badDisk || n.preempted || n.gate.Paused() ||
+		lately}
 }
 
 func (h *host) surroundings() monitors.Surroundings {

@@ -82,7 +82,7 @@ func (w *World) earlierState(r *fault.Restoration) (epoch.State, error) {
 // loseLog lets the cluster begin another log. The caller holds world.mu.
 func (w *World) loseLog(loss history.Loss) {
 	w.deps.Record.Record(loss)
-	w.deps.Inside = w.deps.Inside.Another()
+	w.deps.Monitors = w.deps.Monitors.Another()
 	w.entries = loss.Index
 	w.losses++
 }

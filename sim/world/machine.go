@@ -17,7 +17,7 @@ type machine struct {
 	clocks *clock.Process
 
 	// Guarded by world.mu. gate belongs to the current process, and is nil without one.
-	gate      *sandbox.Gate
+	gate      *sandbox.Sandbox
 	suspended bool
 	// roots are the objects of the current process in which the census looks for leaks.
 	roots []any

@@ -35,7 +35,7 @@ func (w *World) AddVoter(ctx context.Context, name string) error {
 
 // ReplaceBy implements fault.Membership.
 func (w *World) ReplaceBy(ctx context.Context, old, name string) error {
-	w.deps.Inside.RemovalRequested(old)
+	w.deps.Monitors.RemovalRequested(old)
 	return w.add(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.ReplaceMemberBy(ctx, old, name, address)
 	})
@@ -88,7 +88,7 @@ func (w *World) Demote(ctx context.Context, name string) error {
 
 // withdraw asks the cluster to give a node a role without a vote.
 func (w *World) withdraw(ctx context.Context, name string, role monitors.MemberRole, ask memberRequest) error {
-	w.deps.Inside.RemovalRequested(name)
+	w.deps.Monitors.RemovalRequested(name)
 	w.nemesis.Happened(fault.EventRemoval, "")
 	// The request may come long after its fault, and end a leadership.
 	w.deps.Record.Record(history.Impairment{Name: name, What: "removal"})
@@ -161,7 +161,7 @@ func (w *World) Transfer(ctx context.Context, to string) error {
 // Snapshot tells a node to take a snapshot.
 func (w *World) Snapshot(ctx context.Context, name string) error {
 	return w.ask(ctx, name, func(ctx context.Context, n *nodes.Node) error {
-		succeeded := w.deps.Inside.SnapshotRequested(name)
+		succeeded := w.deps.Monitors.SnapshotRequested(name)
 		err := n.Snapshot(ctx)
 		if err == nil || errors.Is(err, raftwire.ErrNothingNew) {
 			succeeded()
@@ -170,7 +170,7 @@ func (w *World) Snapshot(ctx context.Context, name string) error {
 	})
 }
 
-// ask runs f on a goroutine that may end with the node's process. If no answer arrives, ask
+// ask runs f on a goroutine that may end with the node's process. If no response arrives, ask
 // returns when ctx ends.
 func (w *World) ask(ctx context.Context, name string, f func(context.Context, *nodes.Node) error) error {
 	if name == "" {
@@ -186,15 +186,15 @@ func (w *World) ask(ctx context.Context, name string, f func(context.Context, *n
 	if process == nil {
 		return errNoLeader
 	}
-	answer := make(chan error, 1)
+	response := make(chan error, 1)
 	go func() {
 		g.Pass()
 		err := f(ctx, process)
 		g.Pass()
-		answer <- err
+		response <- err
 	}()
 	select {
-	case err := <-answer:
+	case err := <-response:
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)

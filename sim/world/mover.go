@@ -34,7 +34,7 @@ var (
 type mover struct {
 	fault.Mover
 	machine *machine
-	gate    *sandbox.Gate
+	gate    *sandbox.Sandbox
 	cancel  context.CancelCauseFunc
 	// phase is the last one that it has reported. Guarded by world.mu, like Step.
 	phase federation.Phase

@@ -22,9 +22,9 @@ import (
 type network struct {
 	tcp *simnet.Net
 	udp *datagrams.Net
-	// authority is nil with plan.Plain.
-	authority *certs.Authority
-	hosts     map[string]*host
+	// CA is nil with plan.Plain.
+	ca    *certs.CA
+	hosts map[string]*host
 	// names has the machine of each host of an address.
 	names map[string]string
 
@@ -51,7 +51,7 @@ func (n *network) build(p plan.Plan) (err error) {
 	n.worse = map[direction]*fault.LinkQuality{}
 	n.disturbed = map[direction]time.Duration{}
 	if s.Transport != plan.Plain {
-		n.authority, err = certs.NewAuthority(clusterName, validity())
+		n.ca, err = certs.NewCA(clusterName, validity())
 	}
 	return err
 }

@@ -66,9 +66,9 @@ type node struct {
 	// applied is the last index that the current process has applied. left is what remains in its
 	// state at that index.
 	applied uint64
-	// takesPart is set once the current process has applied an entry, since it learned from a
+	// hasJoined is set once the current process has applied an entry, since it learned from a
 	// leader that the entry is committed.
-	takesPart bool
+	hasJoined bool
 	left      history.Left
 	// usedUp has the functions that give back what useUp has taken.
 	usedUp []func()
@@ -91,7 +91,7 @@ func (n *node) start() {
 	n.gate, n.stopping = g, nil
 	n.hadFailingDisk = n.failingDisk
 	n.applied = 0
-	n.takesPart = false
+	n.hasJoined = false
 	n.left = history.Left{}
 	n.incarnation++
 	ctx, stop := context.WithCancelCause(context.Background())
@@ -99,7 +99,7 @@ func (n *node) start() {
 	n.world.recordProcess(n.name, history.ProcessStarted, "")
 	if !n.intruder {
 		batches := serving.BatchLimits{Commands: n.world.plan.Settings.BatchCommands, Bytes: n.world.plan.Settings.BatchBytes}
-		n.world.deps.Inside.Serving(func(m *serving.Monitor) { m.NodeStarted(n.name, n.clocks.Clocks(sandbox.New()), batches) })
+		n.world.deps.Monitors.Serving(func(m *serving.Monitor) { m.NodeStarted(n.name, n.clocks.Clocks(sandbox.New()), batches) })
 	}
 	if n.foreign && !n.intruder {
 		n.foreign = false
@@ -109,7 +109,7 @@ func (n *node) start() {
 }
 
 // run executes one process.
-func (n *node) run(ctx context.Context, g *sandbox.Gate, net transport.Network, incarnation uint64) {
+func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Network, incarnation uint64) {
 	w := n.world
 	leakcheck.Label(n.label(incarnation))
 	if n.stolenKey {
@@ -154,7 +154,7 @@ func (n *node) run(ctx context.Context, g *sandbox.Gate, net transport.Network, 
 }
 
 func (n *node) build(
-	g *sandbox.Gate, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(string),
+	g *sandbox.Sandbox, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(string),
 ) (*nodes.Node, error) {
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
@@ -175,7 +175,7 @@ func (n *node) build(
 }
 
 // installed makes process the node's current one, unless it has crashed in the meantime.
-func (n *node) installed(g *sandbox.Gate, process *nodes.Node, life *disk.Life) bool {
+func (n *node) installed(g *sandbox.Sandbox, process *nodes.Node, life *disk.Life) bool {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	if n.gate != g {
@@ -193,13 +193,13 @@ func (n *node) installed(g *sandbox.Gate, process *nodes.Node, life *disk.Life) 
 }
 
 // exit ends a process that has halted or shut down cleanly, unless it has crashed in the meantime.
-func (n *node) exit(g *sandbox.Gate, fate history.ProcessFate, reason string) {
+func (n *node) exit(g *sandbox.Sandbox, fate history.ProcessFate, reason string) {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	if n.gate == g {
 		n.world.recordProcess(n.name, fate, reason)
 		if fate == history.ProcessHalted && !n.intruder {
-			n.world.deps.Inside.Halted(n.name, reason, n.hardships(n.world.plan.Settings.WriteDeadline))
+			n.world.deps.Monitors.Halted(n.name, reason, n.hardships(n.world.plan.Settings.WriteDeadline))
 		}
 		n.end(disk.CrashKeeps)
 	}

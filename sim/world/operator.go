@@ -79,14 +79,14 @@ var errNoVote = errors.New("world: the member has no vote yet")
 
 type memberRequest func(*admin.Client) ([]admin.MemberInfo, error)
 
-// change connects the operator and asks the cluster for a change. The cluster may refuse it.
+// change connects the operator and asks the cluster for a change. The cluster may reject it.
 func (w *World) change(ctx context.Context, change monitors.Change, ask memberRequest) ([]admin.MemberInfo, error) {
 	c, leave, err := w.operate(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	succeeded := w.deps.Inside.ChangeRequested(change)
+	succeeded := w.deps.Monitors.ChangeRequested(change)
 	members, err := ask(admin.New(c))
 	for _, m := range members {
 		if err == nil && m.Leader {
@@ -116,7 +116,7 @@ func (w *World) Backup(ctx context.Context) error {
 	if err := admin.New(c).Backup(ctx, &file); err != nil {
 		return err
 	}
-	w.deps.Inside.BackedUp(file.Bytes(), committed)
+	w.deps.Monitors.BackedUp(file.Bytes(), committed)
 	return nil
 }
 

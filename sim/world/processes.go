@@ -170,7 +170,7 @@ func (w *World) Rot(name string) error {
 		w.mu.Lock()
 		w.suspect(splitbrain.CopiedDisk, name) // a log that has lost its end looks like an old copy
 		w.mu.Unlock()
-		w.deps.Inside.Rotted(name)
+		w.deps.Monitors.Rotted(name)
 		n.disk.Rot(disk.PartAny)
 	}
 	return err

@@ -87,7 +87,7 @@ func (w *World) beginEpoch(one *node, r *fault.Restoration) (first disk.Contents
 		Number: begun.Epoch, Node: one.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
 		Hold: keepLeases,
 	})
-	w.deps.Inside.Renewed()
+	w.deps.Monitors.Renewed()
 	return first, nil
 }
 
@@ -171,7 +171,7 @@ var _ replica.Sink = rest{}
 
 // Applied implements replica.Sink.
 func (r rest) Applied(e *engine.Engine, a *replica.Applied) {
-	r.world.deps.Inside.Serving(func(m *serving.Monitor) { m.Applied("", e, a, nil) })
+	r.world.deps.Monitors.Serving(func(m *serving.Monitor) { m.Applied("", e, a, nil) })
 	if a.Entry.Index > r.world.entries {
 		r.world.entries = a.Entry.Index
 		r.world.deps.Record.Record(r.world.entryOf(e, a))

@@ -42,7 +42,7 @@ func (n *node) beginStop() {
 }
 
 // timeStop starts the node's stop timeout. It does not include the time in which the Redis gateway finishes its commands.
-func (n *node) timeStop(g *sandbox.Gate) {
+func (n *node) timeStop(g *sandbox.Sandbox) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -55,7 +55,7 @@ func (n *node) timeStop(g *sandbox.Gate) {
 }
 
 // checkStop judges the stop of a process, unless that has crashed in the meantime.
-func (n *node) checkStop(g *sandbox.Gate, err error) {
+func (n *node) checkStop(g *sandbox.Sandbox, err error) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -64,7 +64,7 @@ func (n *node) checkStop(g *sandbox.Gate, err error) {
 	}
 	took := w.Now() - n.stopping.began
 	if !g.Paused() && !n.badDisk && !n.preempted && n.delayedUntil <= n.stopping.began {
-		w.deps.Inside.Stopped(n.name, took, err)
+		w.deps.Monitors.Stopped(n.name, took, err)
 	}
 	// A leader may spend half of its time on the transfer, by a clock that may be fast.
 	if w.latestTerm() == n.stopping.term && took < w.plan.Settings.StopTimeout*45/100 {

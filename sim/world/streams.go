@@ -110,7 +110,7 @@ func (c *faultyConn) tapped(s transport.Stream, opener bool) transport.Stream {
 	end := c.end
 	end.Purpose = s.Purpose()
 	end.Opener = opener
-	return &tappedStream{Stream: s, tap: c.world.deps.Inside.Tap(end)}
+	return &tappedStream{Stream: s, tap: c.world.deps.Monitors.Tap(end)}
 }
 
 func (c *faultyConn) faulty(s transport.Stream) transport.Stream {

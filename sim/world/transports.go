@@ -45,16 +45,16 @@ type host struct {
 // setIdentity sets the identity of future processes on the machine. Certificates are checked against true time, because runs do not
 // test the effect of wrong wall clocks on certificates.
 func (h *host) setIdentity(who simnet.Identity) error {
-	authority := h.world.net.authority
-	if authority == nil {
+	ca := h.world.net.ca
+	if ca == nil {
 		h.tcp.Become(who)
 		return nil
 	}
-	root, err := authority.Pair()
+	root, err := ca.Pair()
 	if err != nil {
 		return err
 	}
-	own, err := issue(authority, who)
+	own, err := issue(ca, who)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (h *host) leave() {
 	h.present, h.monitor = nil, nil
 }
 
-func issue(a *certs.Authority, who simnet.Identity) (certs.Pair, error) {
+func issue(a *certs.CA, who simnet.Identity) (certs.Pair, error) {
 	if who.Node != "" {
 		return a.IssueNode(who.Node, nil, validity())
 	}

@@ -65,7 +65,7 @@ func (w *World) Clients() []fault.ClientState {
 // refresh updates n.last, if the node can answer. The caller holds world.mu.
 func (n *node) refresh() {
 	n.last.Name, n.last.Applied = n.name, n.applied // a process that starts has applied nothing
-	n.last.Running, n.last.TakesPart = n.gate != nil, n.gate != nil && n.takesPart
+	n.last.Running, n.last.HasJoined = n.gate != nil, n.gate != nil && n.hasJoined
 	n.last.Paused = n.gate != nil && n.gate.Paused()
 	if n.process == nil || n.last.Paused || n.intruder {
 		return
@@ -73,7 +73,7 @@ func (n *node) refresh() {
 	n.checkAlarms()
 	raft, leading := n.process.RaftStatus()
 	if raft.Term > 0 { // Raft has started
-		n.world.deps.Inside.InTerm(n.name, raft.Term)
+		n.world.deps.Monitors.InTerm(n.name, raft.Term)
 	}
 	if n.oldCopy {
 		return // its members may be those of the cluster before a restore
@@ -92,7 +92,7 @@ func (n *node) refresh() {
 func (n *node) checkAlarms() {
 	w := n.world
 	for _, f := range n.process.SplitBrain() {
-		w.deps.Inside.SplitBrain(n.name, f, slices.Contains(w.explained, splitbrain.Finding{Kind: f.Kind, Node: f.Node}))
+		w.deps.Monitors.SplitBrain(n.name, f, slices.Contains(w.explained, splitbrain.Finding{Kind: f.Kind, Node: f.Node}))
 	}
 }
 

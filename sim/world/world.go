@@ -33,8 +33,8 @@ type Deps struct {
 	Record history.Recorder
 	// Clock is the world's time.
 	Clock *clock.True
-	// Inside checks what only the inside of the cluster shows.
-	Inside *monitors.Checker
+	// Monitors checks what only the inside of the cluster shows.
+	Monitors *monitors.Checker
 	// Logger receives the logs of nodes and clients.
 	Logger *slog.Logger
 }
@@ -121,7 +121,7 @@ var _ fault.Target = (*World)(nil)
 func New(p plan.Plan, deps Deps) (*World, error) {
 	lowerConstants(&p.Settings.Bounds)
 	c := &common{
-		plan: p, record: deps.Inside.Recorder(deps.Record), transports: deps.Inside,
+		plan: p, record: deps.Monitors.Recorder(deps.Record), transports: deps.Monitors,
 		resources: workload.NewGuarded(), healed: make(chan struct{}), cuts: make(map[direction]bool),
 		closeClients: make(chan struct{}), endClients: make(chan struct{}),
 		delays: delays{chance: random.New(p.Seed, random.ForDelays, 0), share: p.Settings.DelayShare, limit: p.Settings.DelayMost},
@@ -130,7 +130,7 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		c.record = newDispatcher(c, deps.Record)
 	}
 	tunable.Tracker = c.orphans.add
-	deps.Inside.SetClock(deps.Clock.Now)
+	deps.Monitors.SetClock(deps.Clock.Now)
 	if err := c.net.build(p); err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func (c *common) addCluster(deps Deps) error {
 	if c.plan.Settings.Federated() {
 		w.name = plan.ClusterName(w.index)
 		w.deps.Record = history.RecorderIn{Cluster: w.name, Next: c.record}
-		w.deps.Inside = deps.Inside.Another()
+		w.deps.Monitors = deps.Monitors.Another()
 	}
 	c.clusters = append(c.clusters, w)
 	var names []string
@@ -169,7 +169,7 @@ func (c *common) addCluster(deps Deps) error {
 			made.members = c.plan.ClusterAt(w.index).Voters
 		}
 	}
-	w.deps.Inside.SetNodes(names)
+	w.deps.Monitors.SetNodes(names)
 	return nil
 }
 
@@ -203,7 +203,7 @@ func (c *common) allNodes() (all []*node) {
 }
 
 // Capabilities implements fault.Target. A simulated world supports every fault, except that some
-// depend on its transport, and a federation has neither intruders nor rights.
+// depend on its transport, and a federation has neither intruders nor permissions.
 func (w *World) Capabilities() fault.Capabilities {
 	can := w.plan.Settings.Transport.Can()
 	if w.plan.Settings.Federated() {

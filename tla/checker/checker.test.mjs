@@ -54,7 +54,7 @@ test('the first violation is found, by the shortest way', () => {
   assert.equal(trace.match(/^State /gm).length, 3);
 });
 
-const refused = {
+const rejected = {
   'used before it is defined': `A == B\nB == 1\n${spec}`,
   'two meanings': `A == \\E x \\in {1} : x = 1\n${spec}`,
   'mixed without parentheses': `A == TRUE /\\ TRUE \\/ FALSE\n${spec}`,
@@ -63,8 +63,8 @@ const refused = {
   'not extended': `A == Len(<<1>>)\n${spec}`,
   'a variable of which nothing is said': 'Init == x = 0\nNext == x = 0\nSpec == Init /\\ [][Next]_x\n',
 };
-test('what TLC would refuse is refused', () => {
-  for (const [why, body] of Object.entries(refused)) {
+test('what TLC would reject is rejected', () => {
+  for (const [why, body] of Object.entries(rejected)) {
     assert.throws(() => explore(module(`${body}Small == x < 4`)), Error, why);
   }
 });

@@ -3,7 +3,7 @@
 import { compile, evaluate } from './compile.mjs';
 import { parseConfiguration } from './configuration.mjs';
 import { parseModule } from './parse.mjs';
-import { refuse } from './strict.mjs';
+import { reject } from './strict.mjs';
 import { Table, show } from './values.mjs';
 
 // together combines a module with the modules of this project that it extends.
@@ -15,7 +15,7 @@ export function together(name, read) {
     for (const [k, params] of b.known) known.set(k, params);
     module.extends = [...module.extends, ...b.extends];
   }
-  module.known = refuse(module, known);
+  module.known = reject(module, known);
   for (const b of below) {
     module.constants.unshift(...b.constants);
     module.variables.unshift(...b.variables);

@@ -7,9 +7,9 @@ const standard = {
 };
 const arguments_ = { Cardinality: 1, Len: 1, Head: 1, Tail: 1, Append: 2 };
 
-// refuse throws if a parsed module is not well formed. outer has the definitions, constants and
+// reject throws if a parsed module is not well formed. outer has the definitions, constants and
 // variables of the modules that it extends.
-export function refuse(module, outer) {
+export function reject(module, outer) {
   const known = new Map(outer);
   const fail = (where, what) => { throw new Error(`${where}: ${what}`); };
   const define = (where, scope, name, params) => {

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// startTimeout bounds the wait for a cluster's first answer.
+// startTimeout bounds the wait for a cluster's first response.
 const startTimeout = time.Minute
 
 // processes are the processes of one cluster that this program started.

@@ -12,7 +12,7 @@ import (
 type quantity string
 
 const (
-	pairs         quantity = "pairs_per_second"
+	pairs         quantity = "cycles_per_second"
 	p50           quantity = "acquire_p50_ms"
 	p99           quantity = "acquire_p99_ms"
 	again         quantity = "percent_to_the_same_client_again"

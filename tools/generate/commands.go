@@ -69,10 +69,10 @@ func (p *goPackage) commands() {
 		"(e *Engine) perform(s *session, v Command) Result", &requests, "nil")
 }
 
-// answers writes the kinds and encodings of the results that are kept for retries.
-func (p *goPackage) answers() {
+// responds writes the kinds and encodings of the results that are kept for retries.
+func (p *goPackage) responds() {
 	var makers, bodies source
-	for _, r := range p.numbered("answer") {
+	for _, r := range p.numbered("response") {
 		p.text.line("func (*%s) kept() keptKind { return %d }\n", r.name, r.number)
 		if r.number != 0 {
 			makers.line("%d: func() Result { return new(%s) },", r.number, r.name)

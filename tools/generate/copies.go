@@ -205,7 +205,7 @@ func (p *goPackage) assignment(target, value string, from, to types.Type) string
 
 // frames writes the functions of package protoconv that take a command from a frame, and that put a result into one.
 func (p *goPackage) frames(engine *goPackage) {
-	var commands, answers source
+	var commands, responses source
 	p.eachBody("ClientFrame", engine, "command", func(field string, message, command types.Type) {
 		commands.line("case *lockstepv1.ClientFrame_%[1]s:\nreturn %[2]s(body.%[1]s)", field, p.copierOf(message, command).name)
 	})
@@ -213,12 +213,13 @@ func (p *goPackage) frames(engine *goPackage) {
 	p.text.line("func Command(f *lockstepv1.ClientFrame) engine.Command {")
 	p.text.line("switch body := f.GetBody().(type) {\n%s}\nreturn nil\n}\n", &commands)
 
-	p.eachBody("NodeFrame", engine, "answer", func(field string, message, result types.Type) {
-		answers.line("case %s:", p.typeName(result))
-		answers.line("return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_%[1]s{%[1]s: %[2]s(r)}}", field, p.copierOf(result, message).name)
+	p.eachBody("NodeFrame", engine, "response", func(field string, message, result types.Type) {
+		responses.line("case %s:", p.typeName(result))
+		responses.line("return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_%[1]s{%[1]s: %[2]s(r)}}", field,
+			p.copierOf(result, message).name)
 	})
 	p.text.line("// answer returns nil for a result that has no message.")
-	p.text.line("func answer(r engine.Result) *lockstepv1.NodeFrame {\nswitch r := r.(type) {\n%s}\nreturn nil\n}\n", &answers)
+	p.text.line("func answer(r engine.Result) *lockstepv1.NodeFrame {\nswitch r := r.(type) {\n%s}\nreturn nil\n}\n", &responses)
 }
 
 // eachBody calls visit for the bodies of a frame that stand for a struct of the engine with a directive. A message stands

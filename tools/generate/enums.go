@@ -11,7 +11,7 @@ import (
 )
 
 // phrases has the words of the values that are not printed as the protocol spells them.
-var phrases = map[string]string{"acl_set": "rights set"}
+var phrases = map[string]string{"acl_set": "permissions set"}
 
 // enums writes the constants and words of the package's enumerations. A constant gets the comment above its value in
 // lock.proto and, withNotes, the one behind it.

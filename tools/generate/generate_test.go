@@ -32,7 +32,7 @@ func TestOmittedFieldsExist(t *testing.T) {
 	}
 }
 
-func TestFieldWithTwoTypesIsRefused(t *testing.T) {
+func TestFieldWithTwoTypesIsRejected(t *testing.T) {
 	u := commands
 	u.own = []field{{key: "path", typ: "bool"}}
 	g := newGenerator(root)
@@ -40,7 +40,7 @@ func TestFieldWithTwoTypesIsRefused(t *testing.T) {
 	require.ErrorContains(t, g.err, "Command.path would be both string and bool")
 }
 
-func TestMistakesAreRefused(t *testing.T) {
+func TestMistakesAreRejected(t *testing.T) {
 	testenv.Slow(t, "compiles programs")
 	dirs := []string{
 		"api/lockstep/v1", "client", "client/admin", "client/inspect", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/authz",

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// noun is a message that becomes a struct.
-type noun struct {
+// mapping is a message that becomes a struct.
+type mapping struct {
 	message string
 	// own lists further fields, which no message has.
 	own []field
@@ -43,7 +43,7 @@ func hasField(f protoreflect.FieldDescriptor, name protoreflect.Name) bool {
 	return f.Message().Fields().ByName(name) != nil
 }
 
-func (g *generator) noun(n noun) {
+func (g *generator) mapping(n mapping) {
 	m := find[protoreflect.MessageDescriptor](n.message)
 	name, fields := nameOf(m), fieldsOf(m, "m", n.slices)
 	g.history.line("// %s is %s, whose comments describe the fields.", name, m.FullName())
@@ -148,8 +148,8 @@ func typeOf(f protoreflect.FieldDescriptor) (typ, convert string) {
 		return nameOf(f.Message()), private(nameOf(f.Message())) + "Of"
 	case f.Enum() != nil:
 		return nameOf(f.Enum()), "history." + nameOf(f.Enum())
-	case f.Name() == "rights":
-		return "Rights", "history.Rights"
+	case f.Name() == "permissions":
+		return "Permissions", "history.Permissions"
 	case strings.HasSuffix(string(f.Name()), "_ns"):
 		return "time.Duration", "time.Duration"
 	case f.Kind() == protoreflect.BytesKind: // runs write only text, because JSON cannot represent other bytes

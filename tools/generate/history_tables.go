@@ -9,7 +9,7 @@ import (
 // commands joins the requests of clients and the decisions of the service.
 var commands = union{
 	name: "Command", frame: "ClientFrame", doc: "a request to the service, or one of the service's own decisions",
-	ownKinds: []string{"take_leadership", "tick", "silent", "alive", "expire_session", "raise_cluster_version", "require_routes"},
+	ownKinds: []string{"take_leadership", "tick", "unresponsive", "alive", "expire_session", "raise_cluster_version", "require_routes"},
 	has: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
@@ -27,10 +27,10 @@ var commands = union{
 	},
 }
 
-// results joins the answers. The rows that a read returns are in a history.View.
+// results joins the responses. The rows that a read returns are in a history.View.
 var results = union{
 	name: "Result", frame: "NodeFrame", doc: "the answer to one command",
-	// "view" answers a read. "lost" means that the connection failed before an answer arrived.
+	// "view" answers a read. "lost" means that the connection failed before a response arrived.
 	ownKinds: []string{"leadership_taken", "view", "lost"},
 	has: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "position") && !slices.Contains([]protoreflect.Name{"session_state", "validated", "status"}, f.Name())
@@ -42,8 +42,8 @@ var results = union{
 	},
 }
 
-// nouns lists the other messages that histories hold.
-var nouns = []noun{
+// mappings lists the other messages that histories hold.
+var mappings = []mapping{
 	{message: "Grant"},
 	{message: "Waiter"},
 	{message: "WaitOutcome"},
@@ -86,7 +86,7 @@ var enums = []enum{
 
 // events lists the kinds of lines. Package history has a struct for each.
 var events = []string{
-	"header", "call", "return", "request", "answer", "valid", "act", "session", "sent", "watch",
+	"header", "call", "return", "request", "response", "valid", "act", "session", "sent", "watch",
 	"entry", "applied", "role", "fault", "process", "phase", "clock", "disk", "part", "epoch", "impairment", "members", "transfer", "loss",
 }
 
@@ -102,7 +102,7 @@ var omitted = []string{
 	"SetRules.hierarchy", "SetRules.remove",
 	// What only one node knows, which does not follow from the log.
 	"Problem.leader", "SessionInfo.heard_ns", "SessionInfo.requests_per_second", "SessionInfo.address", "Event.clock_ns",
-	"Refusal.addresses", "Refusal.federated",
+	"Rejection.addresses", "Rejection.federated",
 	// What the model does not compute.
 	"BindSession.without_events", "ChangeKeys.polls",
 	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "Deadlock.time_ns",
@@ -128,7 +128,7 @@ var renamed = map[string]string{
 	"Event": "Change", "EventKind": "ChangeKind", "SessionStateKind": "SessionState", "DeadlockScheme": "Scheme",
 	"Cancelled.Outcome": "CancelOutcome", "OUTCOME_GRANTED": "was_granted", "OUTCOME_ENDED": "was_ended", "OUTCOME_LOST": "was_lost",
 
-	"refusal": "refused", "session_opened": "opened", "session_bound": "bound",
+	"rejection": "rejected", "session_opened": "opened", "session_bound": "bound",
 
 	"acknowledged_through": "acked", "seen_through": "seen", "if_version": "version", "deadlocks": "scheme",
 	"prefix": "path", "ListLocks.after": "after_path", "ListSessions.after": "after_number", "after_waiter": "after_number",

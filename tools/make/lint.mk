@@ -5,7 +5,7 @@ lint fmt: export GOLANGCI_LINT_CACHE := $(abspath $(BIN))/lint$(CURDIR)
 
 MODULES = $(call nonempty,modules,$(dir $(shell git ls-files '*go.mod')))
 
-.PHONY: proto-lint mypy tidy tidy-check generate-check page page-check windows
+.PHONY: proto-lint mypy tidy tidy-check generate-check ui ui-check windows
 
 proto-lint: $(BUF)
 	$(BUF) lint
@@ -26,12 +26,12 @@ generate-check: generate ## fail if the generated code is stale
 	@git diff --exit-code --stat -- api '*.gen.go' && [ -z "$$(git ls-files --others --exclude-standard -- api '*.gen.go')" ] || \
 	  { echo 'generated code is stale: commit the output of make generate'; exit 1; }
 
-page: gateway/webui/node_modules/.package-lock.json $(BUF) ## format, type-check and bundle the web UI
+ui: gateway/webui/node_modules/.package-lock.json $(BUF) ## format, type-check and bundle the web UI
 	$(BUF) generate --template gateway/webui/buf.gen.yaml
 	cd gateway/webui && npx prettier --log-level warn --write build.mjs src test '!src/gen' && npx tsc && node build.mjs
 
-page-check: page ## fail if the web UI bundle is stale
-	@git diff --exit-code --stat -- gateway/webui || { echo 'the web UI bundle is stale: commit the output of make page'; exit 1; }
+ui-check: ui ## fail if the web UI bundle is stale
+	@git diff --exit-code --stat -- gateway/webui || { echo 'the web UI bundle is stale: commit the output of make ui'; exit 1; }
 
 windows: ## check that the Go client compiles for Windows
 	GOOS=windows $(GO) build -gcflags='all=-N -l -dwarf=false' $(filter-out %/clienttest,$(shell $(GO) list ./client/...))

@@ -187,7 +187,7 @@ var rules = []rule{
 		"nodes/group/expiry", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica",
 		"nodes/group/raftwire", "engine/...", "transport/...", "internal/probe",
 	}, "it holds everything that ends with a term"},
-	{"nodes/inspect/attempts", []string{"nodes/fairshare", "engine", "engine/mode"}, "it counts refusals that are handed in"},
+	{"nodes/inspect/attempts", []string{"nodes/fairshare", "engine", "engine/mode"}, "it counts rejections that are handed in"},
 	{"nodes/inspect/search", []string{"nodes/inspect/attempts", "engine", "api/..."}, "it searches a view, and knows no connections"},
 	{"nodes/spans", []string{
 		"nodes/group/propose", "nodes/group/replica", "engine/...", "api/...", "transport/clocks", "internal/ratelimit", "internal/tracecontext",

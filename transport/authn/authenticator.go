@@ -22,9 +22,9 @@ type Deps struct {
 	Credentials func() *certs.Credentials
 	// Logger may be nil.
 	Logger *slog.Logger
-	// Refused, if not nil, is called with the address of each peer whose certificate is refused, and with
+	// Rejected, if not nil, is called with the address of each peer whose certificate is rejected, and with
 	// the reason. It must return quickly.
-	Refused func(remote string, why error)
+	Rejected func(remote string, why error)
 	// Clock times the limits on handshakes and log lines. If nil, the system clock is used.
 	Clock clockwork.Clock
 }
@@ -32,12 +32,12 @@ type Deps struct {
 // Authenticator admits the peers of one process. Its methods may be called from any goroutine.
 type Authenticator struct {
 	deps       Deps
-	refusals   refusals
+	rejections rejections
 	outdated   outdated
 	handshakes handshakes
 	gateway    atomic.Pointer[func(*GatewayConn)]
-	// refusedCertificates counts the calls of Report.
-	refusedCertificates atomic.Uint64
+	// rejectedCertificates counts the calls of Report.
+	rejectedCertificates atomic.Uint64
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
@@ -45,7 +45,7 @@ type Authenticator struct {
 	// plain those without.
 	gatewayConns           map[*GatewayConn]struct{}
 	unauthenticated, plain ratelimit.Lobby[netip.Prefix]
-	plainRefusals          ratelimit.Tally[netip.Prefix]
+	plainRejections        ratelimit.Tally[netip.Prefix]
 }
 
 // New returns an Authenticator.
@@ -58,7 +58,7 @@ func New(deps Deps) *Authenticator {
 	}
 	return &Authenticator{
 		deps: deps, handshakes: handshakes{clock: deps.Clock}, conns: map[transport.Conn]*Verified{}, gatewayConns: map[*GatewayConn]struct{}{},
-		refusals: refusals{logger: deps.Logger, clock: deps.Clock}, outdated: outdated{logger: deps.Logger, clock: deps.Clock},
+		rejections: rejections{logger: deps.Logger, clock: deps.Clock}, outdated: outdated{logger: deps.Logger, clock: deps.Clock},
 	}
 }
 
@@ -75,7 +75,7 @@ type Verified struct {
 	transport.Peer
 	// shown has the certificates in DER, which takes a fifth of the memory of parsed ones.
 	shown [][]byte
-	// dialed is set if this process dialed. issuer is the ID of the authority that issued the dialer's certificate.
+	// dialed is set if this process dialed. issuer is the ID of the CA that issued the dialer's certificate.
 	dialed bool
 	issuer string
 }
@@ -92,7 +92,7 @@ func Dialed(own *certs.Credentials, remote net.Addr, shown []*x509.Certificate) 
 }
 
 // Admit verifies a dialer that has proven that it has the key of its certificate. It returns an error of package certs if it
-// refuses the dialer, and has reported that. The transport then sends the Refusal.
+// rejects the dialer, and has reported that. The transport then sends the Rejection.
 func (auth *Authenticator) Admit(a *Incoming, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
 	own := auth.Credentials()
 	issuer, err := own.VerifyDialer(shown)
@@ -124,21 +124,21 @@ func verified(remote net.Addr, shown []*x509.Certificate, principal, node, issue
 	return v
 }
 
-// Report tells the log and Deps.Refused of a peer whose certificate is refused. That counts as a failed handshake of its host.
+// Report tells the log and Deps.Rejected of a peer whose certificate is rejected. That counts as a failed handshake of its host.
 func (auth *Authenticator) Report(remote net.Addr, why error) {
 	auth.handshakes.mu.Lock()
 	auth.handshakes.unfinished.add(HostOf(remote), auth.deps.Clock.Now())
 	auth.handshakes.mu.Unlock()
-	auth.refusedCertificates.Add(1)
-	auth.logRefusal(remote, why)
+	auth.rejectedCertificates.Add(1)
+	auth.logRejection(remote, why)
 }
 
-// RefusedCertificates returns how often the certificate of a dialer was refused.
-func (auth *Authenticator) RefusedCertificates() uint64 { return auth.refusedCertificates.Load() }
+// RejectedCertificates returns how often the certificate of a dialer was rejected.
+func (auth *Authenticator) RejectedCertificates() uint64 { return auth.rejectedCertificates.Load() }
 
-func (auth *Authenticator) logRefusal(remote net.Addr, why error) {
-	auth.refusals.note(remote, why)
-	if report := auth.deps.Refused; report != nil {
+func (auth *Authenticator) logRejection(remote net.Addr, why error) {
+	auth.rejections.note(remote, why)
+	if report := auth.deps.Rejected; report != nil {
 		report(remote.String(), why)
 	}
 }

@@ -22,8 +22,8 @@ const (
 	maxUnauthenticated = 4 * maxHandshakes
 	// maxPlain is the same for GatewayConns without TLS, which cost less.
 	maxPlain = 4096
-	// maxPlainRefusals is how many of those a host may have had refused within handshakeWindow before its next ones are dropped.
-	maxPlainRefusals = 2048
+	// maxPlainRejections is how many of those a host may have had rejected within handshakeWindow before its next ones are dropped.
+	maxPlainRejections = 2048
 )
 
 // Keeper is a connection that its transport may evict until Keep is called.
@@ -35,9 +35,9 @@ type Keeper interface{ Keep() }
 type GatewayConn struct {
 	net.Conn
 	auth *Authenticator
-	// certified is nil if refused is not.
+	// certified is nil if rejected is not.
 	certified *Verified
-	refused   error
+	rejected  error
 	authTimer clockwork.Timer
 	reported  atomic.Bool
 	// lobby has the GatewayConn while it is unauthenticated. The Authenticator's mu guards it.
@@ -64,21 +64,21 @@ func (auth *Authenticator) ServeGateway(a *Incoming, conn net.Conn, shown []*x50
 // AcceptTLS returns the GatewayConn of a connection after its TLS handshake. The peer has proven that it has the key of the
 // certificate that it has shown, if any. The GatewayConn ends the Incoming.
 func (auth *Authenticator) AcceptTLS(a *Incoming, conn net.Conn, shown []*x509.Certificate) *GatewayConn {
-	c := &GatewayConn{Conn: conn, auth: auth, incoming: a, refused: certs.ErrNoCertificate, lobby: &auth.unauthenticated, host: a.host}
+	c := &GatewayConn{Conn: conn, auth: auth, incoming: a, rejected: certs.ErrNoCertificate, lobby: &auth.unauthenticated, host: a.host}
 	if len(shown) > 0 {
-		c.certified, c.refused = auth.Admit(a, conn.RemoteAddr(), shown)
+		c.certified, c.rejected = auth.Admit(a, conn.RemoteAddr(), shown)
 	}
 	return auth.startAuthTimer(c, maxUnauthenticated)
 }
 
 // AcceptPlain is like AcceptTLS for a connection without TLS. It has cost no handshake, so a host may open any number in a second, unless
-// they are refused. Then AcceptPlain closes the connection and returns nil.
+// they are rejected. Then AcceptPlain closes the connection and returns nil.
 func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
-	c := &GatewayConn{Conn: conn, auth: auth, refused: certs.ErrNoCertificate, lobby: &auth.plain, host: HostOf(conn.RemoteAddr())}
+	c := &GatewayConn{Conn: conn, auth: auth, rejected: certs.ErrNoCertificate, lobby: &auth.plain, host: HostOf(conn.RemoteAddr())}
 	auth.mu.Lock()
-	refusals := auth.plainRefusals.Of[c.host]
+	rejections := auth.plainRejections.Of[c.host]
 	auth.mu.Unlock()
-	if refusals >= maxPlainRefusals {
+	if rejections >= maxPlainRejections {
 		_ = conn.Close()
 		return nil
 	}
@@ -109,12 +109,12 @@ func (c *GatewayConn) stopAuthTimer() bool {
 	return true
 }
 
-// countPlainRefusal counts a refused connection for one handshakeWindow. No handshakes bound the rate of these refusals.
-func (auth *Authenticator) countPlainRefusal(host netip.Prefix) {
+// countPlainRejection counts a rejected connection for one handshakeWindow. No handshakes bound the rate of these rejections.
+func (auth *Authenticator) countPlainRejection(host netip.Prefix) {
 	add := func(n int64) {
 		auth.mu.Lock()
 		defer auth.mu.Unlock()
-		auth.plainRefusals.Add(host, n)
+		auth.plainRejections.Add(host, n)
 	}
 	add(1)
 	auth.deps.Clock.AfterFunc(handshakeWindow, func() { add(-1) })
@@ -122,8 +122,8 @@ func (auth *Authenticator) countPlainRefusal(host netip.Prefix) {
 
 // CertificatePeer returns the identity in the peer's certificate, or an error of package certs.
 func (c *GatewayConn) CertificatePeer() (transport.Peer, error) {
-	if c.refused != nil {
-		return transport.Peer{}, c.refused
+	if c.rejected != nil {
+		return transport.Peer{}, c.rejected
 	}
 	return c.certified.Peer, nil
 }
@@ -141,17 +141,17 @@ func (c *GatewayConn) MarkAuthenticated() {
 	c.authenticated = true
 }
 
-// Report tells the log and Deps.Refused that the peer was refused. Its host does not become suspect: it may be a proxy for many callers.
+// Report tells the log and Deps.Rejected that the peer was rejected. Its host does not become suspect: it may be a proxy for many callers.
 func (c *GatewayConn) Report(why error) {
 	c.reported.Store(true)
-	c.auth.logRefusal(c.RemoteAddr(), why)
+	c.auth.logRejection(c.RemoteAddr(), why)
 }
 
 // Close implements net.Conn.
 func (c *GatewayConn) Close() error {
 	c.mu.Lock()
 	if c.stopAuthTimer() && c.incoming == nil && c.reported.Load() {
-		c.auth.countPlainRefusal(c.host)
+		c.auth.countPlainRejection(c.host)
 	}
 	if !c.closed && c.incoming != nil {
 		c.incoming.End()

@@ -41,16 +41,16 @@ func TestUnknownGatewayConnsAreFewAndBrief(t *testing.T) {
 	})
 }
 
-func TestOnlyRefusalsBoundTheRateOfPlainGatewayConns(t *testing.T) {
+func TestOnlyRejectionsBoundTheRateOfPlainGatewayConns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := clockwork.NewRealClock()
 		g := authn.New(authn.Deps{Clock: clock})
 		conn, _ := net.Pipe()
-		for _, refused := range []bool{false, true} {
+		for _, rejected := range []bool{false, true} {
 			for range 2048 {
 				v := g.AcceptPlain(conn)
 				require.NotNil(t, v)
-				if refused {
+				if rejected {
 					v.Report(io.EOF)
 				}
 				v.Close()

@@ -29,7 +29,7 @@ const (
 	// is connected: after a change of the leader, all clients connect at once.
 	handshakeWindow = time.Second
 	// minHandshakeWait is how long a handshake waits at least if there are too many, and at most twice as long, so that those that begin
-	// together do not end together. Somebody who is refused and connects again at once costs more than one who waits.
+	// together do not end together. Somebody who is rejected and connects again at once costs more than one who waits.
 	// The wait ends earlier if other handshakes of the host succeed.
 	minHandshakeWait = time.Second
 	// maxWaiting is the Weight of the handshakes of one host that may wait.
@@ -38,9 +38,9 @@ const (
 	overloadThreshold = 16
 )
 
-// strangerLimit spreads the handshakes of hosts from which nobody has logged in. Hundreds at the same moment would delay the leader's
-// heartbeats. One that succeeds does not count.
-func strangerLimit() ratelimit.Limit {
+// unauthenticatedLimit spreads the handshakes of hosts from which nobody has logged in. Hundreds at
+// the same moment would delay the leader's heartbeats. One that succeeds does not count.
+func unauthenticatedLimit() ratelimit.Limit {
 	return ratelimit.Limit{PerSecond: maxHandshakes, Burst: maxHandshakes / 2}
 }
 
@@ -61,7 +61,7 @@ type handshakes struct {
 	begun []*handshake
 	// unfinished has the hosts where a handshake has failed, and proven those from which a peer has lately been connected.
 	unfinished, proven recentHosts
-	strangers          ratelimit.TokenBucket
+	unauthenticated    ratelimit.TokenBucket
 	// nodes has the host at which each node was last seen. Its assured handshakes have no condition.
 	nodes map[string]netip.Prefix
 }

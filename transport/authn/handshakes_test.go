@@ -250,14 +250,14 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 		_, other := waits("192.0.2.2:1")
 		require.NoError(t, <-other, "another host need not wait")
 		f.clock.Advance(2 * minHandshakeWait)
-		refused := 0
+		rejected := 0
 		for _, proceeded := range all {
 			if err := <-proceeded; err != nil {
 				require.ErrorIs(t, err, errManyHandshakes)
-				refused++
+				rejected++
 			}
 		}
-		assert.Equal(t, maxHandshakes-maxSuspect, refused, "the host is suspect")
+		assert.Equal(t, maxHandshakes-maxSuspect, rejected, "the host is suspect")
 		_, last := waits("192.0.2.1:1")
 		close(closed)
 		require.ErrorIs(t, <-last, errManyHandshakes)

@@ -31,7 +31,7 @@ type Incoming struct {
 	began               *handshake
 	ready               chan struct{}
 	accepted, withdrawn bool
-	// paced is set if the handshake has counted towards strangerLimit.
+	// paced is set if the handshake has counted towards unauthenticatedLimit.
 	paced bool
 }
 
@@ -68,7 +68,7 @@ func (auth *Authenticator) Overloaded() bool {
 
 // Proceed returns nil when the handshake may continue. It waits for at most three seconds, and no longer than until giveUp is closed.
 func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
-	if err := a.awaitRoom(giveUp); err != nil {
+	if err := a.awaitCapacity(giveUp); err != nil {
 		return err
 	}
 	wait, err := a.pace()
@@ -83,7 +83,7 @@ func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
 	return err
 }
 
-// pace returns how long the handshake has to wait for strangerLimit, and an error if it is refused after that.
+// pace returns how long the handshake has to wait for unauthenticatedLimit, and an error if it is rejected after that.
 func (a *Incoming) pace() (time.Duration, error) {
 	h := a.all
 	h.mu.Lock()
@@ -92,16 +92,16 @@ func (a *Incoming) pace() (time.Duration, error) {
 		return 0, nil
 	}
 	now := h.clock.Now()
-	if strangerLimit().TimeFor(1-h.strangers.Tokens(strangerLimit(), now)) > minHandshakeWait {
+	if unauthenticatedLimit().TimeFor(1-h.unauthenticated.Tokens(unauthenticatedLimit(), now)) > minHandshakeWait {
 		a.withdrawn = true // the peer is not to blame
 		return minHandshakeWait, errManyHandshakes
 	}
 	a.paced = true
-	return h.strangers.Take(strangerLimit(), 1, now), nil
+	return h.unauthenticated.Take(unauthenticatedLimit(), 1, now), nil
 }
 
-// awaitRoom waits until the handshake fits into the limits of its host.
-func (a *Incoming) awaitRoom(giveUp <-chan struct{}) error {
+// awaitCapacity waits until the handshake fits into the limits of its host.
+func (a *Incoming) awaitCapacity(giveUp <-chan struct{}) error {
 	if a.ready == nil {
 		return nil
 	}
@@ -146,7 +146,7 @@ func (a *Incoming) accept() {
 	}
 	a.accepted = true
 	if a.paced {
-		h.strangers.Take(strangerLimit(), -1, h.clock.Now())
+		h.unauthenticated.Take(unauthenticatedLimit(), -1, h.clock.Now())
 	}
 	h.succeed(a.began)
 	h.advance(a.host)

@@ -13,7 +13,7 @@ import (
 	"lockstep/transport/certs"
 )
 
-// Distrusted returns the connections to peers whose certificates no trusted authority has issued, because the
+// Distrusted returns the connections to peers whose certificates no trusted CA has issued, because the
 // credentials have changed since the connections began. The caller closes them. Distrusted closes such GatewayConns itself.
 func (auth *Authenticator) Distrusted() []transport.Conn {
 	own := auth.deps.Credentials()
@@ -31,7 +31,7 @@ func (auth *Authenticator) Distrusted() []transport.Conn {
 	return auth.which(distrusted)
 }
 
-// Outdated returns the connections that this process has dialed with a certificate of another authority
+// Outdated returns the connections that this process has dialed with a certificate of another CA
 // than the one that it has now.
 func (auth *Authenticator) Outdated() []transport.Conn {
 	own := auth.deps.Credentials()
@@ -50,7 +50,7 @@ func (auth *Authenticator) which(wanted func(*Verified) bool) []transport.Conn {
 	return found
 }
 
-// Clients returns how many clients are connected, by the ID of the authority that issued their certificates.
+// Clients returns how many clients are connected, by the ID of the CA that issued their certificates.
 func (auth *Authenticator) Clients() map[string]int {
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
@@ -75,7 +75,7 @@ const (
 	expiresSoon = 30 * 24 * time.Hour
 )
 
-// outdated logs whose certificate has to be renewed, because it expires or its authority is being replaced. An operator
+// outdated logs whose certificate has to be renewed, because it expires or its CA is being replaced. An operator
 // needs the names in time, also those of clients that connect once a night.
 type outdated struct {
 	logger *slog.Logger
@@ -86,7 +86,7 @@ type outdated struct {
 	since time.Time
 }
 
-// note names a peer. formerly is the ID of the authority that is being replaced and has issued its certificate, or "".
+// note names a peer. formerly is the ID of the CA that is being replaced and has issued its certificate, or "".
 func (o *outdated) note(peer transport.Peer, formerly string, cert *x509.Certificate) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -103,7 +103,7 @@ func (o *outdated) note(peer transport.Peer, formerly string, cert *x509.Certifi
 		o.logger.Warn(what, "peer", peer.Principal, "address", peer.Address, key, value)
 	}
 	if formerly != "" {
-		say("a peer still has a certificate of the former authority: renew it before you drop that authority", "authority", formerly)
+		say("a peer still has a certificate of the former CA: renew it before you drop that CA", "ca", formerly)
 	}
 	if expires := cert.NotAfter; expires.Sub(now) < certs.Notice(cert, expiresSoon) {
 		say("the certificate of a peer expires soon: renew it", "expires", expires.UTC().Format(time.DateTime))

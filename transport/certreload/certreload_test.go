@@ -23,10 +23,10 @@ const interval = 5 * time.Second
 
 // machine is a process with certificate files.
 type machine struct {
-	t         *testing.T
-	clock     *clockwork.FakeClock
-	authority *certs.Authority
-	keeper    *certreload.Reloader
+	t      *testing.T
+	clock  *clockwork.FakeClock
+	issuer *certs.CA
+	keeper *certreload.Reloader
 
 	mu       sync.Mutex
 	files    certreload.Files
@@ -37,12 +37,12 @@ type machine struct {
 	// checks counts how often somebody asked for unwanted.
 	checks   int
 	outdated []transport.Conn
-	refuses  error
+	rejects  error
 }
 
-func newAuthority(t *testing.T, now time.Time) (*certs.Authority, []byte) {
+func newCA(t *testing.T, now time.Time) (*certs.CA, []byte) {
 	t.Helper()
-	a, err := certs.NewAuthority("test", certs.Validity{Now: now, For: 10000 * time.Hour})
+	a, err := certs.NewCA("test", certs.Validity{Now: now, For: 10000 * time.Hour})
 	require.NoError(t, err)
 	pair, err := a.Pair()
 	require.NoError(t, err)
@@ -52,7 +52,7 @@ func newAuthority(t *testing.T, now time.Time) (*certs.Authority, []byte) {
 func newMachine(t *testing.T) *machine {
 	t.Helper()
 	m := &machine{t: t, clock: clockwork.NewFakeClock()}
-	m.authority, m.files.CA = newAuthority(t, m.clock.Now())
+	m.issuer, m.files.CA = newCA(t, m.clock.Now())
 	m.files.Cert, m.files.Key = m.pair(5000 * time.Hour)
 	r, err := certreload.New(m.files, certreload.Deps{
 		Read: func() (certreload.Files, error) {
@@ -81,12 +81,12 @@ func (m *machine) Outdated() []transport.Conn {
 func (m *machine) Dial(context.Context, string) (transport.Conn, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return conn{closed: make(chan string, 1)}, m.refuses
+	return conn{closed: make(chan string, 1)}, m.rejects
 }
 
 func (m *machine) pair(valid time.Duration) (cert, key []byte) {
 	m.t.Helper()
-	pair, err := m.authority.IssueNode("n1", nil, certs.Validity{Now: m.clock.Now(), For: valid})
+	pair, err := m.issuer.IssueNode("n1", nil, certs.Validity{Now: m.clock.Now(), For: valid})
 	require.NoError(m.t, err)
 	return pair.Cert, pair.Key
 }
@@ -185,9 +185,9 @@ func TestFilesAreUsedOnlyAsAPair(t *testing.T) {
 // A process may start while its files are being replaced.
 func TestStartBetweenTwoFiles(t *testing.T) {
 	clock := clockwork.NewRealClock()
-	authority, ca := newAuthority(t, clock.Now())
+	issuer, ca := newCA(t, clock.Now())
 	issue := func() certs.Pair {
-		pair, err := authority.IssueNode("n1", nil, certs.Validity{Now: clock.Now(), For: time.Hour})
+		pair, err := issuer.IssueNode("n1", nil, certs.Validity{Now: clock.Now(), For: time.Hour})
 		require.NoError(t, err)
 		return pair
 	}
@@ -210,15 +210,15 @@ func TestStartBetweenTwoFiles(t *testing.T) {
 // A file that is being written may look complete, such as a bundle that lacks its second half.
 func TestFollowWaitsUntilFilesRest(t *testing.T) {
 	m := newMachine(t)
-	_, second := newAuthority(t, m.clock.Now())
+	_, second := newCA(t, m.clock.Now())
 	m.follow()
 	whole := m.files.CA
 	m.change(func() { m.files.CA = slices.Concat(whole, second) })
 	m.look(t)
-	require.Len(t, m.keeper.Current().Authorities(), 1)
+	require.Len(t, m.keeper.Current().CAs(), 1)
 	m.look(t)
-	m.says(t, "INFO", "authorities=2")
-	require.Len(t, m.keeper.Current().Authorities(), 2)
+	m.says(t, "INFO", "cas=2")
+	require.Len(t, m.keeper.Current().CAs(), 2)
 }
 
 // conn is a connection that somebody closes.
@@ -234,7 +234,7 @@ func (c conn) Close(reason string) error {
 	return nil
 }
 
-func TestConnectionsOfFormerAuthoritiesAreClosed(t *testing.T) {
+func TestConnectionsOfFormerCAsAreClosed(t *testing.T) {
 	m := newMachine(t)
 	closed := make(chan string, 100)
 	for range 3 {
@@ -258,7 +258,7 @@ func TestConnectionsOfFormerAuthoritiesAreClosed(t *testing.T) {
 }
 
 // A handshake that began with the old credentials may end after the connections were checked.
-func TestLateConnectionsOfFormerAuthoritiesAreClosed(t *testing.T) {
+func TestLateConnectionsOfFormerCAsAreClosed(t *testing.T) {
 	m := newMachine(t)
 	m.follow()
 	m.change(func() { m.files.Cert, m.files.Key = m.pair(6000 * time.Hour) })
@@ -278,19 +278,19 @@ func TestLateConnectionsOfFormerAuthoritiesAreClosed(t *testing.T) {
 	require.Contains(t, <-closed, "no longer trusted")
 }
 
-// A connection that works is not given up for one that the peer refuses.
+// A connection that works is not given up for one that the peer rejects.
 func TestOutdatedConnectionsAreReplaced(t *testing.T) {
 	m := newMachine(t)
 	closed := make(chan string, 100)
 	m.outdated = []transport.Conn{conn{closed: closed}}
-	m.refuses = errors.New("n2 does not trust the authority")
+	m.rejects = errors.New("n2 does not trust the CA")
 	m.follow()
 	m.change(func() { m.files.Cert, m.files.Key = m.pair(6000 * time.Hour) })
 	m.keeper.Reload()
-	m.says(t, "WARN", "n2 does not trust the authority")
+	m.says(t, "WARN", "n2 does not trust the CA")
 	m.look(t)
 	require.Empty(t, closed)
-	m.change(func() { m.refuses = nil })
+	m.change(func() { m.rejects = nil })
 	m.look(t)
 	require.Contains(t, <-closed, "connect again")
 }
@@ -316,7 +316,7 @@ func TestExpiryIsAnnounced(t *testing.T) {
 	m.says(t, "ERROR", "the certificate of node/n1 expired on")
 }
 
-// Some authorities do not backdate certificates, and their clock may be ahead.
+// Some CAs do not backdate certificates, and their clock may be ahead.
 func TestEarlyCertificateIsUsedOnceItIsValid(t *testing.T) {
 	m := newMachine(t)
 	keeper, err := certreload.New(m.files, certreload.Deps{
@@ -330,7 +330,7 @@ func TestEarlyCertificateIsUsedOnceItIsValid(t *testing.T) {
 	})
 	require.NoError(t, err)
 	old := keeper.Current()
-	early, err := m.authority.IssueNode("n1", nil, certs.Validity{Now: m.clock.Now().Add(time.Hour), For: time.Hour})
+	early, err := m.issuer.IssueNode("n1", nil, certs.Validity{Now: m.clock.Now().Add(time.Hour), For: time.Hour})
 	require.NoError(t, err)
 	m.files.Cert, m.files.Key = early.Cert, early.Key
 	keeper.Refresh()

@@ -24,7 +24,7 @@ const (
 type Connections interface {
 	// Distrusted returns the connections to peers that the current credentials do not trust.
 	Distrusted() []transport.Conn
-	// Outdated returns the connections that this process has dialed with a certificate of another authority.
+	// Outdated returns the connections that this process has dialed with a certificate of another CA.
 	Outdated() []transport.Conn
 	Dial(ctx context.Context, address string) (transport.Conn, error)
 }
@@ -37,8 +37,8 @@ type follower struct {
 	// more check: a handshake may have begun with the old credentials.
 	checked *certs.Credentials
 	again   bool
-	// refused is the last reason why a peer did not accept the new certificate.
-	refused string
+	// rejected is the last reason why a peer did not accept the new certificate.
+	rejected string
 	// said is the last warning, which was logged at saidAt.
 	said   string
 	saidAt time.Time
@@ -46,7 +46,7 @@ type follower struct {
 
 // Follow looks at the files at the given interval until ctx ends. Changed files are in use after at most
 // two intervals. Within DrainTimeout after that, all connections are closed whose peers are no longer trusted.
-// If another authority has issued the new certificate, this process also replaces the connections that it
+// If another CA has issued the new certificate, this process also replaces the connections that it
 // dialed with the old one.
 func (r *Reloader) Follow(ctx context.Context, interval time.Duration, conns Connections) {
 	f := &follower{Reloader: r, conns: conns, checked: r.Current()}
@@ -77,8 +77,8 @@ func (f *follower) check(ctx context.Context) {
 	f.reconnect(ctx)
 }
 
-// reconnect closes connections that this process dialed with a certificate of another authority. Their
-// owners dial again at once. So the former authority is out of use before it is dropped. A connection stays
+// reconnect closes connections that this process dialed with a certificate of another CA. Their
+// owners dial again at once. So the former CA is out of use before it is dropped. A connection stays
 // if its peer would not accept the new certificate.
 func (f *follower) reconnect(ctx context.Context) {
 	outdated := f.conns.Outdated()
@@ -89,15 +89,15 @@ func (f *follower) reconnect(ctx context.Context) {
 		trial, err := f.conns.Dial(ctx, c.Peer().Address)
 		if err != nil {
 			f.again = true
-			if why := err.Error(); why != f.refused && ctx.Err() == nil {
-				f.refused = why
+			if why := err.Error(); why != f.rejected && ctx.Err() == nil {
+				f.rejected = why
 				f.deps.Logger.Warn("a peer does not accept the new certificate; the old connection stays in use",
 					"peer", c.Peer().Principal, "why", err)
 			}
 			continue
 		}
 		_ = trial.Close("probe finished")
-		_ = c.Close("to connect again with a certificate of the new authority")
+		_ = c.Close("to connect again with a certificate of the new CA")
 	}
 }
 
@@ -108,9 +108,9 @@ func (f *follower) closeDistrusted(ctx context.Context) {
 		if i > 0 && !f.pause(ctx, len(distrusted)) {
 			return
 		}
-		f.deps.Logger.Info("closing a connection: its certificate is from an authority that is no longer trusted",
+		f.deps.Logger.Info("closing a connection: its certificate is from a CA that is no longer trusted",
 			"peer", c.Peer().Principal, "address", c.Peer().Address)
-		_ = c.Close("certificate of an authority that is no longer trusted: connect again with a new one")
+		_ = c.Close("certificate of a CA that is no longer trusted: connect again with a new one")
 	}
 }
 

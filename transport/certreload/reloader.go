@@ -31,10 +31,10 @@ type Deps struct {
 }
 
 const (
-	// pairTimeout is how long New waits for the second file of a pair that is being replaced.
-	pairTimeout = time.Second
-	// pairPause is how often it looks.
-	pairPause = 50 * time.Millisecond
+	// cycleTimeout is how long New waits for the second file of a pair that is being replaced.
+	cycleTimeout = time.Second
+	// cyclePause is how often it looks.
+	cyclePause = 50 * time.Millisecond
 )
 
 // Reloader holds the credentials that a process uses for new connections. Its methods may be called from any
@@ -50,7 +50,7 @@ type Reloader struct {
 	// of reading them.
 	seen    Files
 	seenErr string
-	// untimely says that seen was refused for its dates, and is worth another try: the clock of its authority may be ahead.
+	// untimely says that seen was rejected for its dates, and is worth another try: the clock of its CA may be ahead.
 	untimely bool
 	// candidate is what poll has found that differs from seen.
 	candidate    Files
@@ -61,8 +61,8 @@ type Reloader struct {
 // certificate do not belong together, somebody may be replacing them, so New reads them again for a moment.
 func New(first Files, deps Deps) (*Reloader, error) {
 	own, err := deps.Load(first)
-	for began := deps.Clock.Now(); errors.Is(err, certs.ErrKey) && deps.Clock.Since(began) < pairTimeout; {
-		deps.Clock.Sleep(pairPause)
+	for began := deps.Clock.Now(); errors.Is(err, certs.ErrKey) && deps.Clock.Since(began) < cycleTimeout; {
+		deps.Clock.Sleep(cyclePause)
 		if found, readErr := deps.Read(); readErr == nil {
 			first = found
 			own, err = deps.Load(first)
@@ -89,7 +89,7 @@ func (r *Reloader) Refresh() {
 }
 
 // Reload does the same as Refresh, and also logs the result if nothing has changed. Somebody who asked for it
-// waits for an answer.
+// waits for a response.
 func (r *Reloader) Reload() {
 	r.mu.Lock()
 	r.seen, r.seenErr = Files{}, ""
@@ -139,7 +139,7 @@ func (r *Reloader) consider(found Files, err error) {
 		return
 	}
 	r.now.Store(next)
-	r.deps.Logger.Info("new certificates are in use", "certificate", next.String(), "authorities", len(next.Authorities()))
+	r.deps.Logger.Info("new certificates are in use", "certificate", next.String(), "cas", len(next.CAs()))
 }
 
 func (r *Reloader) keep(why string) {

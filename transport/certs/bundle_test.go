@@ -16,7 +16,7 @@ import (
 
 func TestParseBundle(t *testing.T) {
 	first, second := newCluster(t), newCluster(t)
-	alice, err := first.authority.IssueClient("alice", year)
+	alice, err := first.issuer.IssueClient("alice", year)
 	require.NoError(t, err)
 	a, b := string(first.ca.Cert), string(second.ca.Cert)
 	for _, c := range []struct {
@@ -48,7 +48,7 @@ func TestParseBundle(t *testing.T) {
 		{"first half of a block", a + b[:len(b)/2], "the block in line N is incomplete or damaged"},
 		{"a block without its end", strings.Replace(a, "-----END CERTIFICATE-----\n", "", 1) + b, "the block in line 1 is incomplete or damaged"},
 		{"changed byte", strings.Replace(a, "\nMII", "\nMI!", 1), "line 1 is incomplete or damaged"},
-		{"certificate of a client", "# x\n" + a + string(alice.Cert), `line M is the certificate of "alice", which is not an authority`},
+		{"certificate of a client", "# x\n" + a + string(alice.Cert), `line M is the certificate of "alice", which is not a CA`},
 		{"private key", a + string(alice.Key), "is a private key"},
 		{"something else", a + string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: []byte("x")})), `is a "X509 CRL"`},
 		{"no certificate in the block", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("x")})), "line 1 is damaged"},
@@ -90,11 +90,11 @@ func FuzzParseBundle(f *testing.F) {
 	})
 }
 
-// FuzzLoad checks that no content of the three files makes Load panic, and that it refuses whatever is not
-// a pair of a trusted authority.
+// FuzzLoad checks that no content of the three files makes Load panic, and that it rejects whatever is not
+// a pair of a trusted CA.
 func FuzzLoad(f *testing.F) {
 	home := newCluster(f)
-	alice, err := home.authority.IssueClient("alice", year)
+	alice, err := home.issuer.IssueClient("alice", year)
 	require.NoError(f, err)
 	f.Add(home.ca.Cert, alice.Cert, alice.Key)
 	f.Add(home.ca.Cert, alice.Key, alice.Cert)
@@ -104,20 +104,20 @@ func FuzzLoad(f *testing.F) {
 			return
 		}
 		require.NotEmpty(t, own.Issuer)
-		require.NotEmpty(t, own.Authorities())
+		require.NotEmpty(t, own.CAs())
 		require.NotEmpty(t, own.Principal)
 	})
 }
 
-// Everybody trusts every authority of the bundle, so two processes with certificates of different authorities
+// Everybody trusts every CA of the bundle, so two processes with certificates of different CAs
 // accept each other.
-func TestHandshake_TwoAuthorities(t *testing.T) {
+func TestHandshake_TwoCAs(t *testing.T) {
 	old, fresh := newCluster(t), newCluster(t)
 	both := slices.Concat(old.ca.Cert, fresh.ca.Cert)
 	load := func(ca []byte, of cluster, client bool) *certs.Credentials {
-		issue := func() (certs.Pair, error) { return of.authority.IssueNode("n1", nil, year) }
+		issue := func() (certs.Pair, error) { return of.issuer.IssueNode("n1", nil, year) }
 		if client {
-			issue = func() (certs.Pair, error) { return of.authority.IssueClient("alice", year) }
+			issue = func() (certs.Pair, error) { return of.issuer.IssueClient("alice", year) }
 		}
 		pair, err := issue()
 		require.NoError(t, err)
@@ -128,8 +128,8 @@ func TestHandshake_TwoAuthorities(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		node, client *certs.Credentials
-		// Who refuses whom says both authorities.
-		refuses string
+		// Who rejects whom says both CAs.
+		rejects string
 	}{
 		{"client is new", load(both, old, false), load(both, fresh, true), ""},
 		{"node is new", load(both, fresh, false), load(both, old, true), ""},
@@ -142,35 +142,35 @@ func TestHandshake_TwoAuthorities(t *testing.T) {
 			if err == nil {
 				err = serverErr
 			}
-			if c.refuses == "" {
+			if c.rejects == "" {
 				require.NoError(t, err)
 				return
 			}
-			require.ErrorIs(t, err, certs.ErrUnknownAuthority)
-			require.ErrorContains(t, err, c.refuses)
-			require.ErrorContains(t, err, certs.AuthorityID(old.authority.Certificate()))
-			require.ErrorContains(t, err, certs.AuthorityID(fresh.authority.Certificate()))
+			require.ErrorIs(t, err, certs.ErrUnknownCA)
+			require.ErrorContains(t, err, c.rejects)
+			require.ErrorContains(t, err, certs.CAID(old.issuer.Certificate()))
+			require.ErrorContains(t, err, certs.CAID(fresh.issuer.Certificate()))
 		})
 	}
 	own := load(both, old, true)
-	require.Equal(t, certs.AuthorityID(old.authority.Certificate()), own.Issuer)
-	require.Len(t, own.Authorities(), 2)
+	require.Equal(t, certs.CAID(old.issuer.Certificate()), own.Issuer)
+	require.Len(t, own.CAs(), 2)
 }
 
-// All certificates of an authority end with it, also those of other processes.
-func TestAuthoritiesThatExpireAreAnnounced(t *testing.T) {
+// All certificates of a CA end with it, also those of other processes.
+func TestCAsThatExpireAreAnnounced(t *testing.T) {
 	home := newCluster(t)
-	former, err := certs.NewAuthority("test", certs.Validity{Now: now, For: 10 * 24 * time.Hour})
+	former, err := certs.NewCA("test", certs.Validity{Now: now, For: 10 * 24 * time.Hour})
 	require.NoError(t, err)
 	other, err := former.Pair()
 	require.NoError(t, err)
-	pair, err := home.authority.IssueClient("alice", year)
+	pair, err := home.issuer.IssueClient("alice", year)
 	require.NoError(t, err)
 	today := now
 	own, err := certs.Load(slices.Concat(home.ca.Cert, other.Cert), pair, func() time.Time { return today })
 	require.NoError(t, err)
 	require.Empty(t, own.Warnings(9*24*time.Hour))
-	name := certs.AuthorityID(former.Certificate())
+	name := certs.CAID(former.Certificate())
 	for _, expired := range []bool{false, true} {
 		warnings := own.Warnings(30 * 24 * time.Hour)
 		require.Len(t, warnings, 1)
@@ -183,7 +183,7 @@ func TestAuthoritiesThatExpireAreAnnounced(t *testing.T) {
 func TestLoadNamesTheFileAtFault(t *testing.T) {
 	home, elsewhere := newCluster(t), newCluster(t)
 	issue := func(of cluster) certs.Pair {
-		pair, err := of.authority.IssueClient("alice", year)
+		pair, err := of.issuer.IssueClient("alice", year)
 		require.NoError(t, err)
 		pair.File, pair.KeyFile, pair.CAFile = "a.pem", "a-key.pem", "ca.pem"
 		return pair
@@ -195,7 +195,7 @@ func TestLoadNamesTheFileAtFault(t *testing.T) {
 		change     func(*certs.Pair)
 		want       error
 	}{
-		{"authorities", "ca.pem: ", []byte("x"), func(*certs.Pair) {}, certs.ErrPEM},
+		{"CAs", "ca.pem: ", []byte("x"), func(*certs.Pair) {}, certs.ErrPEM},
 		{"certificate", "a.pem: ", home.ca.Cert, func(p *certs.Pair) { p.Cert = nil }, certs.ErrPEM},
 		{"key", "a-key.pem: ", home.ca.Cert, func(p *certs.Pair) { p.Key = nil }, certs.ErrPEM},
 		{
@@ -203,8 +203,8 @@ func TestLoadNamesTheFileAtFault(t *testing.T) {
 			home.ca.Cert, func(p *certs.Pair) { p.Key = issue(home).Key }, certs.ErrKey,
 		},
 		{
-			"another authority", "ca.pem has only \"test authority\"",
-			home.ca.Cert, func(p *certs.Pair) { *p = issue(elsewhere) }, certs.ErrUnknownAuthority,
+			"another CA", "ca.pem has only \"test authority\"",
+			home.ca.Cert, func(p *certs.Pair) { *p = issue(elsewhere) }, certs.ErrUnknownCA,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -220,7 +220,7 @@ func TestLoadNamesTheFileAtFault(t *testing.T) {
 // A clock that is a year off looks like an expired certificate. The error of each side has the clock's time.
 func TestClocksThatAreAYearOff(t *testing.T) {
 	home := newCluster(t)
-	pair, err := home.authority.IssueClient("alice", year)
+	pair, err := home.issuer.IssueClient("alice", year)
 	require.NoError(t, err)
 	for name, off := range map[string]time.Duration{"fast": 2 * year.For, "slow": -year.For} {
 		t.Run(name, func(t *testing.T) {
@@ -234,7 +234,7 @@ func TestClocksThatAreAYearOff(t *testing.T) {
 			require.ErrorContains(t, err, `"node/n1"`)
 			require.ErrorContains(t, err, "the clock here "+says)
 
-			node, err := home.authority.IssueNode("n1", nil, year)
+			node, err := home.issuer.IssueNode("n1", nil, year)
 			require.NoError(t, err)
 			server, err := certs.Load(home.ca.Cert, node, wrong)
 			require.NoError(t, err)

@@ -30,31 +30,31 @@ var (
 	wall = func() time.Time { return now }
 )
 
-// cluster is an authority that issues credentials for tests.
+// cluster is a CA that issues credentials for tests.
 type cluster struct {
-	authority *certs.Authority
-	ca        certs.Pair
+	issuer *certs.CA
+	ca     certs.Pair
 }
 
 func newCluster(tb testing.TB) cluster {
 	tb.Helper()
-	authority, err := certs.NewAuthority("test", year)
+	issuer, err := certs.NewCA("test", year)
 	require.NoError(tb, err)
-	ca, err := authority.Pair()
+	ca, err := issuer.Pair()
 	require.NoError(tb, err)
-	return cluster{authority, ca}
+	return cluster{issuer, ca}
 }
 
 func (c cluster) node(tb testing.TB, id string) *certs.Credentials {
 	tb.Helper()
-	pair, err := c.authority.IssueNode(id, []string{"127.0.0.1", "localhost"}, year)
+	pair, err := c.issuer.IssueNode(id, []string{"127.0.0.1", "localhost"}, year)
 	require.NoError(tb, err)
 	return c.load(tb, pair)
 }
 
 func (c cluster) client(tb testing.TB, principal string) *certs.Credentials {
 	tb.Helper()
-	pair, err := c.authority.IssueClient(principal, year)
+	pair, err := c.issuer.IssueClient(principal, year)
 	require.NoError(tb, err)
 	return c.load(tb, pair)
 }
@@ -107,9 +107,9 @@ func TestHandshake(t *testing.T) {
 	}{
 		{name: "client at a node", server: n1, client: alice},
 		{name: "node at a node", server: n1, client: n2},
-		{name: "stranger at a node", server: n1, client: mallory, clientErr: certs.ErrUnknownAuthority},
-		{name: "strange node at a node", server: n1, client: malloryNode, clientErr: certs.ErrUnknownAuthority},
-		{name: "client at a strange node", server: malloryNode, client: alice, clientErr: certs.ErrUnknownAuthority},
+		{name: "stranger at a node", server: n1, client: mallory, clientErr: certs.ErrUnknownCA},
+		{name: "strange node at a node", server: n1, client: malloryNode, clientErr: certs.ErrUnknownCA},
+		{name: "client at a strange node", server: malloryNode, client: alice, clientErr: certs.ErrUnknownCA},
 		{name: "client at a client", server: alice, client: n1, clientErr: certs.ErrKind},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -126,23 +126,23 @@ func TestHandshake(t *testing.T) {
 	}
 }
 
-func TestHandshake_ServerRefusesStranger(t *testing.T) {
+func TestHandshake_ServerRejectsStranger(t *testing.T) {
 	home := newCluster(t)
-	// The attacker trusts this cluster's authority, but has a certificate of another one.
+	// The attacker trusts this cluster's CA, but has a certificate of another one.
 	mallory := home.client(t, "alice").ClientTLS(protocol)
 	mallory.GetClientCertificate = newCluster(t).client(t, "mallory").ClientTLS(protocol).GetClientCertificate
 
-	var refused error
-	serverErr, _ := handshake(t, home.node(t, "n1").ServerTLS(protocol, func(err error) { refused = err }), mallory)
-	require.ErrorIs(t, serverErr, certs.ErrUnknownAuthority)
-	require.ErrorIs(t, refused, certs.ErrUnknownAuthority)
-	require.ErrorContains(t, refused, "mallory")
+	var rejected error
+	serverErr, _ := handshake(t, home.node(t, "n1").ServerTLS(protocol, func(err error) { rejected = err }), mallory)
+	require.ErrorIs(t, serverErr, certs.ErrUnknownCA)
+	require.ErrorIs(t, rejected, certs.ErrUnknownCA)
+	require.ErrorContains(t, rejected, "mallory")
 }
 
 func TestHandshake_Expired(t *testing.T) {
 	home := newCluster(t)
 	n1 := home.node(t, "n1")
-	pair, err := home.authority.IssueClient("alice", certs.Validity{Now: now.Add(-48 * time.Hour), For: time.Hour})
+	pair, err := home.issuer.IssueClient("alice", certs.Validity{Now: now.Add(-48 * time.Hour), For: time.Hour})
 	require.NoError(t, err)
 	serverErr, _ := handshake(t, n1.ServerTLS(protocol, nil), home.load(t, pair).ClientTLS(protocol))
 	require.ErrorIs(t, serverErr, certs.ErrExpired)
@@ -195,24 +195,24 @@ func TestIdentity(t *testing.T) {
 func TestIssue_BadNames(t *testing.T) {
 	home := newCluster(t)
 	for _, name := range []string{"", "node/n2", "a\x00b", strings.Repeat("x", certs.MaxName+1)} {
-		_, err := home.authority.IssueClient(name, year)
+		_, err := home.issuer.IssueClient(name, year)
 		require.ErrorIs(t, err, certs.ErrName, "%q", name)
 	}
-	_, err := home.authority.IssueNode("", nil, year)
+	_, err := home.issuer.IssueNode("", nil, year)
 	require.ErrorIs(t, err, certs.ErrName)
-	_, err = certs.NewAuthority("", year)
+	_, err = certs.NewCA("", year)
 	require.ErrorIs(t, err, certs.ErrName)
-	_, err = home.authority.IssueClient("alice", certs.Validity{Now: now})
+	_, err = home.issuer.IssueClient("alice", certs.Validity{Now: now})
 	require.Error(t, err)
-	_, err = home.authority.IssueNode(strings.Repeat("x", certs.MaxName), nil, year)
+	_, err = home.issuer.IssueNode(strings.Repeat("x", certs.MaxName), nil, year)
 	require.NoError(t, err)
 }
 
 func TestLoad(t *testing.T) {
 	home, elsewhere := newCluster(t), newCluster(t)
-	alice, err := home.authority.IssueClient("alice", year)
+	alice, err := home.issuer.IssueClient("alice", year)
 	require.NoError(t, err)
-	other, err := elsewhere.authority.IssueClient("alice", year)
+	other, err := elsewhere.issuer.IssueClient("alice", year)
 	require.NoError(t, err)
 	for _, c := range []struct {
 		name string
@@ -220,12 +220,12 @@ func TestLoad(t *testing.T) {
 		pair certs.Pair
 		want error
 	}{
-		{"no authority", nil, alice, certs.ErrPEM},
+		{"no CA", nil, alice, certs.ErrPEM},
 		{"key for certificate", alice.Key, alice, certs.ErrPEM},
 		{"garbage in the block", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("x")}), alice, certs.ErrPEM},
 		{"no pair", home.ca.Cert, certs.Pair{}, certs.ErrPEM},
 		{"key of another", home.ca.Cert, certs.Pair{Cert: alice.Cert, Key: other.Key}, certs.ErrKey},
-		{"pair of another cluster", home.ca.Cert, other, certs.ErrUnknownAuthority},
+		{"pair of another cluster", home.ca.Cert, other, certs.ErrUnknownCA},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := certs.Load(c.ca, c.pair, wall)
@@ -240,17 +240,17 @@ func TestLoad(t *testing.T) {
 	require.NotEqual(t, first.ResetKey(), home.client(t, "alice").ResetKey())
 }
 
-func TestLoadAuthority(t *testing.T) {
+func TestLoadCA(t *testing.T) {
 	home := newCluster(t)
-	again, err := certs.LoadAuthority(home.ca)
+	again, err := certs.LoadCA(home.ca)
 	require.NoError(t, err)
 	pair, err := again.IssueClient("bob", certs.Validity{Now: now, For: 100 * year.For})
 	require.NoError(t, err)
-	require.Equal(t, now.Add(year.For), home.load(t, pair).NotAfter, "never beyond the authority's own")
+	require.Equal(t, now.Add(year.For), home.load(t, pair).NotAfter, "never beyond the CA's own")
 
-	alice, err := home.authority.IssueClient("alice", year)
+	alice, err := home.issuer.IssueClient("alice", year)
 	require.NoError(t, err)
-	_, err = certs.LoadAuthority(certs.Pair{Cert: home.ca.Cert, Key: newCluster(t).ca.Key})
+	_, err = certs.LoadCA(certs.Pair{Cert: home.ca.Cert, Key: newCluster(t).ca.Key})
 	require.ErrorIs(t, err, certs.ErrKey)
 	for name, pair := range map[string]certs.Pair{
 		"nothing":         {},
@@ -258,7 +258,7 @@ func TestLoadAuthority(t *testing.T) {
 		"no key":          {Cert: home.ca.Cert},
 		"garbage for key": {Cert: home.ca.Cert, Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("x")})},
 	} {
-		_, err := certs.LoadAuthority(pair)
+		_, err := certs.LoadCA(pair)
 		require.ErrorIs(t, err, certs.ErrPEM, name)
 	}
 }

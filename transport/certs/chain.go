@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// maxChain bounds a certificate and the issuing authorities that come with it. Further ones are ignored.
+// maxChain bounds a certificate and the issuing CAs that come with it. Further ones are ignored.
 const maxChain = 6
 
-// chain is a certificate, followed by its issuer, and so on up to a trusted authority.
+// chain is a certificate, followed by its issuer, and so on up to a trusted CA.
 type chain []*x509.Certificate
 
 func (ch chain) root() *x509.Certificate { return ch[len(ch)-1] }
@@ -19,11 +19,11 @@ func (ch chain) signed(cert *x509.Certificate) bool {
 	return bytes.Equal(cert.RawIssuer, ch[0].RawSubject) && cert.CheckSignatureFrom(ch[0]) == nil
 }
 
-// issuers returns the chains of the trusted authorities, and then those of the authorities in shown[1:] that descend from them.
+// issuers returns the chains of the trusted CAs, and then those of the CAs in shown[1:] that descend from them.
 // It works from the top down, so that a stranger cannot make it compute with keys of the stranger's choice.
 func (c *Credentials) issuers(shown []*x509.Certificate) []chain {
 	var all []chain
-	for _, a := range c.authorities {
+	for _, a := range c.cas {
 		all = append(all, chain{a})
 	}
 	candidates := shown[1:min(len(shown), maxChain)]

@@ -48,7 +48,7 @@ func nodeInCommonName(cert *x509.Certificate) string {
 }
 
 // chainFor returns what this process shows to a peer that speaks these protocols. Only Lockstep's own get the claim: other
-// TLS libraries may refuse a chain with an extra certificate.
+// TLS libraries may reject a chain with an extra certificate.
 func (c *Credentials) chainFor(protocols ...string) *tls.Certificate {
 	if c.claiming != nil && slices.ContainsFunc(protocols, func(name string) bool { return strings.HasPrefix(name, "lockstep") }) {
 		return c.claiming

@@ -12,46 +12,46 @@ import (
 	"time"
 )
 
-// Credentials are a process's own certificate and the authorities that it trusts. They never change.
+// Credentials are a process's own certificate and the CAs that it trusts. They never change.
 // A renewal creates new ones.
 type Credentials struct {
 	certificate tls.Certificate
 	// shown has the parsed chain of certificate. claiming adds the node's claim to it, and is nil if the common name says enough.
-	shown       []*x509.Certificate
-	claiming    *tls.Certificate
-	naming      Naming
-	authorities []*x509.Certificate
-	roots       *x509.CertPool
-	wall        func() time.Time
-	resetKey    [sha256.Size]byte
-	file        string
+	shown    []*x509.Certificate
+	claiming *tls.Certificate
+	naming   Naming
+	cas      []*x509.Certificate
+	roots    *x509.CertPool
+	wall     func() time.Time
+	resetKey [sha256.Size]byte
+	file     string
 
 	// Principal and Node are the names in the certificate. Node is "" for a client. Nodes with another Naming may
 	// take another of a client's names as its principal.
 	Principal, Node string
 	// Serial is the serial number of the certificate in hexadecimal digits.
 	Serial string
-	// Issued is when the certificate was issued, and NotAfter when it or an issuing authority expires.
+	// Issued is when the certificate was issued, and NotAfter when it or an issuing CA expires.
 	Issued, NotAfter time.Time
-	// Issuer is the ID of the trusted authority from which the certificate descends.
+	// Issuer is the ID of the trusted CA from which the certificate descends.
 	Issuer string
 	// ServerName, if not empty, is the name that ClientTLS asks for, instead of that of the Naming. The peer's certificate must have it.
 	// It must be set before the first use.
 	ServerName string
 }
 
-// AuthorityInfo describes a trusted authority.
-type AuthorityInfo struct {
-	// ID tells authorities of one cluster apart.
+// CAInfo describes a trusted CA.
+type CAInfo struct {
+	// ID tells CAs of one cluster apart.
 	ID string
 	// Name is the common name in the certificate.
 	Name string
-	// NotAfter is when the authority's certificate expires, and with it all that it has issued.
+	// NotAfter is when the CA's certificate expires, and with it all that it has issued.
 	NotAfter time.Time
 }
 
-// Load reads the certificates of the trusted authorities and the process's own pair, which must descend from one of them. Its
-// issuing authorities follow the pair's certificate. Every handshake checks expiry against wall. Peers are named by DefaultNaming.
+// Load reads the certificates of the trusted CAs and the process's own pair, which must descend from one of them. Its
+// issuing CAs follow the pair's certificate. Every handshake checks expiry against wall. Peers are named by DefaultNaming.
 func Load(bundle []byte, own Pair, wall func() time.Time) (*Credentials, error) {
 	c, err := load(bundle, own, wall, DefaultNaming())
 	if err != nil {
@@ -102,9 +102,9 @@ func (c *Credentials) HasHost(host string) bool {
 
 // load returns credentials without Principal and Node.
 func load(bundle []byte, own Pair, wall func() time.Time, naming Naming) (*Credentials, error) {
-	authorities, err := ParseBundle(bundle)
+	cas, err := ParseBundle(bundle)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", cmp.Or(own.CAFile, "authorities"), err)
+		return nil, fmt.Errorf("%s: %w", cmp.Or(own.CAFile, "CAs"), err)
 	}
 	shown, err := parseChain(own.Cert)
 	if err != nil {
@@ -120,18 +120,18 @@ func load(bundle []byte, own Pair, wall func() time.Time, naming Naming) (*Crede
 	}
 	c := &Credentials{
 		certificate: tls.Certificate{PrivateKey: key, Leaf: leaf}, shown: shown, naming: naming,
-		authorities: authorities, roots: x509.NewCertPool(), wall: wall,
+		cas: cas, roots: x509.NewCertPool(), wall: wall,
 		Serial: leaf.SerialNumber.Text(16), Issued: Issued(leaf), NotAfter: leaf.NotAfter, file: own.File,
 	}
-	for _, a := range authorities {
+	for _, a := range cas {
 		c.roots.AddCert(a)
 	}
 	signed := c.chainOf(shown)
 	if signed == nil {
-		return nil, fmt.Errorf("%w: %s; %s has only %s; the certificates of issuing authorities must follow in the certificate's file",
-			ErrUnknownAuthority, c, cmp.Or(own.CAFile, "the bundle"), c.trusted())
+		return nil, fmt.Errorf("%w: %s; %s has only %s; the certificates of issuing CAs must follow in the certificate's file",
+			ErrUnknownCA, c, cmp.Or(own.CAFile, "the bundle"), c.trusted())
 	}
-	c.Issuer = AuthorityID(signed.root())
+	c.Issuer = CAID(signed.root())
 	for _, cert := range signed[:len(signed)-1] {
 		if cert.NotAfter.Before(c.NotAfter) {
 			c.NotAfter = cert.NotAfter
@@ -158,11 +158,11 @@ func derive(secret []byte, purpose string) [sha256.Size]byte {
 // transport uses it to tell peers that it has forgotten their connections.
 func (c *Credentials) ResetKey() [sha256.Size]byte { return c.resetKey }
 
-// Authorities returns the trusted authorities, in the order of their bundle.
-func (c *Credentials) Authorities() []AuthorityInfo {
-	all := make([]AuthorityInfo, len(c.authorities))
-	for i, a := range c.authorities {
-		all[i] = AuthorityInfo{ID: AuthorityID(a), Name: a.Subject.CommonName, NotAfter: a.NotAfter}
+// CAs returns the trusted CAs, in the order of their bundle.
+func (c *Credentials) CAs() []CAInfo {
+	all := make([]CAInfo, len(c.cas))
+	for i, a := range c.cas {
+		all[i] = CAInfo{ID: CAID(a), Name: a.Subject.CommonName, NotAfter: a.NotAfter}
 	}
 	return all
 }
@@ -170,7 +170,7 @@ func (c *Credentials) Authorities() []AuthorityInfo {
 // String names the certificate, its file, its issuer and its validity.
 func (c *Credentials) String() string { return described(c.file, c.certificate.Leaf) }
 
-// Check returns the error with which a peer that trusts the same authorities would refuse the process's own certificate now,
+// Check returns the error with which a peer that trusts the same CAs would reject the process's own certificate now,
 // such as ErrExpired.
 func (c *Credentials) Check() error {
 	_, err := c.verify(c.file, c.shown, x509.ExtKeyUsageClientAuth)
@@ -180,9 +180,9 @@ func (c *Credentials) Check() error {
 	return err
 }
 
-// Refused returns the error for a peer that did not accept this certificate. why is one of this package's
+// Rejected returns the error for a peer that did not accept this certificate. why is one of this package's
 // errors, and facts what the peer said about it. If the peer gave no reason, why is nil.
-func (c *Credentials) Refused(why error, facts string) error {
+func (c *Credentials) Rejected(why error, facts string) error {
 	if why == nil {
 		if err := c.Check(); err != nil {
 			return err
@@ -199,14 +199,14 @@ func (c *Credentials) Refused(why error, facts string) error {
 }
 
 // ServerTLS returns a configuration for accepting connections. It requires TLS 1.3 and a client
-// certificate of a trusted authority. If refused is not nil, it is called with one of this package's
+// certificate of a trusted CA. If rejected is not nil, it is called with one of this package's
 // errors for each rejected peer.
-func (c *Credentials) ServerTLS(protocol string, refused func(error)) *tls.Config {
+func (c *Credentials) ServerTLS(protocol string, rejected func(error)) *tls.Config {
 	cfg := c.UnverifiedServerTLS(protocol)
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
 		_, err := c.VerifyDialer(state.PeerCertificates)
-		if err != nil && refused != nil {
-			refused(err)
+		if err != nil && rejected != nil {
+			rejected(err)
 		}
 		return err
 	}
@@ -215,7 +215,7 @@ func (c *Credentials) ServerTLS(protocol string, refused func(error)) *tls.Confi
 
 // UnverifiedServerTLS returns a configuration that accepts any client certificate, after the client has
 // proven that it has the key. The caller must pass the certificates to VerifyDialer before it uses the
-// connection. A refusal can then say why, while TLS sends only the number of an alert.
+// connection. A rejection can then say why, while TLS sends only the number of an alert.
 func (c *Credentials) UnverifiedServerTLS(protocol string) *tls.Config {
 	cfg := c.base(protocol)
 	cfg.ClientAuth = tls.RequireAnyClientCert
@@ -228,11 +228,11 @@ func (c *Credentials) UnverifiedServerTLS(protocol string) *tls.Config {
 	return cfg
 }
 
-// Roots returns the trusted authorities as a new pool.
+// Roots returns the trusted CAs as a new pool.
 func (c *Credentials) Roots() *x509.CertPool { return c.roots.Clone() }
 
 // ClientTLS returns a configuration for dialing. It requires TLS 1.3 and accepts only nodes of the
-// trusted authorities. A handshake with any other peer fails with one of this package's errors.
+// trusted CAs. A handshake with any other peer fails with one of this package's errors.
 func (c *Credentials) ClientTLS(protocol string) *tls.Config {
 	cfg := c.base(protocol)
 	name := cmp.Or(c.ServerName, c.naming.ServerName)
@@ -250,7 +250,7 @@ func (c *Credentials) ClientTLS(protocol string) *tls.Config {
 		_, _, err := c.IdentifyServer(state.PeerCertificates)
 		return err
 	}
-	// The client shows its certificate no matter which authorities the server names. A server of
+	// The client shows its certificate no matter which CAs the server names. A server of
 	// another cluster then rejects the certificate as foreign, not as missing.
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		return c.chainFor(protocol), nil

@@ -3,14 +3,14 @@ package certs
 import "errors"
 
 var (
-	// ErrUnknownAuthority is returned for a certificate that none of the trusted authorities issued. It belongs to
-	// another cluster, or one side lacks an authority of this cluster.
-	ErrUnknownAuthority = errors.New("unknown certificate authority: no trusted authority issued the certificate; " +
+	// ErrUnknownCA is returned for a certificate that none of the trusted CAs issued. It belongs to
+	// another cluster, or one side lacks a CA of this cluster.
+	ErrUnknownCA = errors.New("unknown certificate authority: no trusted CA issued the certificate; " +
 		"both sides need certificates and the current ca.pem of one cluster")
 	// ErrExpired is returned for a certificate that has expired or is not valid yet. A wrong wall
 	// clock has the same effect.
 	ErrExpired = errors.New("certificate expired or not valid yet: renew it, or correct the clock")
-	// ErrKind is returned for a certificate of the authority that must not be used this way, such
+	// ErrKind is returned for a certificate of the CA that must not be used this way, such
 	// as a client's certificate on a node.
 	ErrKind = errors.New("certificate is of the wrong kind")
 	// ErrNoIdentity is returned for a certificate that names neither a principal nor a node.

@@ -18,8 +18,9 @@ const (
 	// a common name to 64 characters.
 	MaxName = 59
 
-	nodePrefix      = "node/"
-	authoritySuffix = " authority"
+	nodePrefix = "node/"
+	// caSuffix identifies the built-in CA. " CA" would also match the CAs of many organizations.
+	caSuffix = " authority"
 )
 
 // Identity returns the principal that a certificate names by DefaultNaming and, for a node's certificate, the node
@@ -51,7 +52,7 @@ func (c *Credentials) IdentifyServer(shown []*x509.Certificate) (principal, node
 	return c.naming.identify(shown[0], node)
 }
 
-// Issued returns the time at which a certificate was issued. For those of other authorities than Authority, it is the start
+// Issued returns the time at which a certificate was issued. For an external CA, it is the start
 // of their validity. That may be early, but is not late: a revocation must cover a certificate that is a minute old.
 func Issued(cert *x509.Certificate) time.Time {
 	if builtIn(cert.Issuer) {
@@ -60,12 +61,12 @@ func Issued(cert *x509.Certificate) time.Time {
 	return cert.NotBefore
 }
 
-// builtIn reports whether an authority has the kind of name that NewAuthority gives.
-func builtIn(authority pkix.Name) bool {
-	return len(authority.Organization) == 1 && authority.CommonName == authority.Organization[0]+authoritySuffix
+// builtIn reports whether a CA has the kind of name that NewCA gives.
+func builtIn(ca pkix.Name) bool {
+	return len(ca.Organization) == 1 && ca.CommonName == ca.Organization[0]+caSuffix
 }
 
-// CheckPrincipal returns an error that wraps ErrName if Authority gives no client this name.
+// CheckPrincipal returns an error that wraps ErrName if the built-in CA gives no client this name.
 func CheckPrincipal(name string) error {
 	if reserved(name) {
 		return fmt.Errorf("%w: principal %q: names beginning with %q are reserved for nodes, and %q for SPIFFE IDs",

@@ -10,7 +10,7 @@ import (
 // anyNode stands for all IDs among the nodes that a certificate names.
 const anyNode = "*"
 
-// Naming says how certificates name nodes and principals. An organisation's authority issues certificates for many purposes,
+// Naming says how certificates name nodes and principals. An organisation's CA issues certificates for many purposes,
 // so its signature alone says little.
 type Naming struct {
 	// Nodes match the names of nodes. The "*" stands for the node's ID. A certificate that has the pattern itself as a name,
@@ -19,11 +19,11 @@ type Naming struct {
 	// Clients match the names of clients. The principal is the whole name that the earliest pattern matches.
 	Clients []Pattern
 	// ServerName is a DNS name in the certificates of all nodes. Clients know no patterns, and recognise nodes by it. It also
-	// subjects nodes to the name constraints of their authority, which do not cover common names.
+	// subjects nodes to the name constraints of their CA, which do not cover common names.
 	ServerName string
 }
 
-// DefaultNaming returns the naming of Authority. A client without a common name may have a SPIFFE ID instead.
+// DefaultNaming returns the naming of CA. A client without a common name may have a SPIFFE ID instead.
 func DefaultNaming() Naming {
 	return Naming{
 		Nodes: []Pattern{commonName + nodePrefix + "*"}, Clients: []Pattern{commonName + "*", spiffeID + "*"}, ServerName: NodeServerName,

@@ -41,7 +41,7 @@ type holder struct {
 
 type change = func(*x509.Certificate)
 
-func isAuthority(c *x509.Certificate) {
+func isCA(c *x509.Certificate) {
 	c.IsCA, c.BasicConstraintsValid = true, true
 	c.KeyUsage, c.ExtKeyUsage = x509.KeyUsageCertSign, nil
 }
@@ -127,8 +127,8 @@ func (h holder) unchecked() *tls.Config {
 
 func newOrganisation(t *testing.T) (root, issuing, shared holder) {
 	t.Helper()
-	root = holder{}.issue(t, "cn:Root", isAuthority)
-	issuing = root.issue(t, "cn:Issuing", isAuthority)
+	root = holder{}.issue(t, "cn:Root", isCA)
+	issuing = root.issue(t, "cn:Issuing", isCA)
 	return root, issuing, issuing.issue(t, "cn:lockstep "+serverName+" "+allNodes)
 }
 
@@ -137,7 +137,7 @@ func TestNamingFindsPrincipalsAndNodes(t *testing.T) {
 	n1, long := shared.asNode(t, root, "n1"), "spiffe://example.com/shop/"+strings.Repeat("x", 200)
 	for want, peer := range map[string]holder{
 		"alice":                issuing.issue(t, "cn:alice dns:alice.example.com"),
-		"deep":                 issuing.issue(t, "cn:Lower", isAuthority).issue(t, "cn:deep"),
+		"deep":                 issuing.issue(t, "cn:Lower", isCA).issue(t, "cn:deep"),
 		"web.shop.example.com": issuing.issue(t, "cn:alice dns:example.com dns:WEB.shop.example.com"),
 		long:                   issuing.issue(t, "cn:alice "+long),
 		"node/n2":              shared.claiming(t, "n2"),
@@ -160,10 +160,10 @@ func TestOthersOfTheOrganisationAreNoNodes(t *testing.T) {
 	n1, mallory := shared.asNode(t, root, "n1"), issuing.issue(t, "cn:mallory")
 	with := func(names string) holder { return issuing.issue(t, serverName+" "+names) }
 	from := func(issuer holder) holder { return issuer.issue(t, serverName+" "+allNodes) }
-	limited := func(limit change) holder { return root.issue(t, "cn:Limited", isAuthority, limit) }
+	limited := func(limit change) holder { return root.issue(t, "cn:Limited", isCA, limit) }
 	forShop := limited(func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"shop.example.com"} })
 	last := limited(func(c *x509.Certificate) { c.MaxPathLenZero = true })
-	forged := from(holder{}.issue(t, "cn:Issuing", isAuthority))
+	forged := from(holder{}.issue(t, "cn:Issuing", isCA))
 	for name, c := range map[string]struct {
 		attacker holder
 		want     error
@@ -180,13 +180,13 @@ func TestOthersOfTheOrganisationAreNoNodes(t *testing.T) {
 		"a longer SPIFFE ID":            {with("spiffe://example.com/sa/locks-test"), certs.ErrKind},
 		"a star in a SPIFFE ID":         {with("spiffe://example.com/locks/*"), certs.ErrKind},
 		"two SPIFFE IDs":                {with("spiffe://example.com/sa/locks spiffe://example.com/sa/web"), certs.ErrKind},
-		"issued by a client":            {from(mallory), certs.ErrUnknownAuthority},
-		"an issuer of the same name":    {holder{forged.key, slices.Concat(forged.chain, issuing.chain)}, certs.ErrUnknownAuthority},
-		"an issuer for another domain":  {from(forShop), certs.ErrUnknownAuthority},
+		"issued by a client":            {from(mallory), certs.ErrUnknownCA},
+		"an issuer of the same name":    {holder{forged.key, slices.Concat(forged.chain, issuing.chain)}, certs.ErrUnknownCA},
+		"an issuer for another domain":  {from(forShop), certs.ErrUnknownCA},
 		"a field without constraints":   {forShop.issue(t, "spiffe://example.com/sa/locks"), certs.ErrKind},
 		"an issuer for clients":         {from(limited(onlyFor(x509.ExtKeyUsageClientAuth))), certs.ErrKind},
 		"an expired issuer":             {from(limited(endsIn(-time.Second))), certs.ErrExpired},
-		"an issuer too deep":            {from(last.issue(t, "cn:Lower", isAuthority)), certs.ErrUnknownAuthority},
+		"an issuer too deep":            {from(last.issue(t, "cn:Lower", isCA)), certs.ErrUnknownCA},
 	} {
 		t.Run(name, func(t *testing.T) {
 			attacker := c.attacker.claiming(t, "n2").unchecked()
@@ -244,21 +244,21 @@ func TestNodesThatShareACertificateDiffer(t *testing.T) {
 	}
 }
 
-func TestAnIssuingAuthorityCanBeTrustedAlone(t *testing.T) {
+func TestAnIssuingCACanBeTrustedAlone(t *testing.T) {
 	root, issuing, shared := newOrganisation(t)
-	cousin := root.issue(t, "cn:Other", isAuthority).issue(t, "cn:operator")
+	cousin := root.issue(t, "cn:Other", isCA).issue(t, "cn:operator")
 	assert.True(t, shared.asNode(t, root, "n1").Trusts(cousin.chain))
 	n1, padded := shared.asNode(t, issuing, "n1"), slices.Concat(cousin.chain, issuing.chain)
 	assert.False(t, n1.Trusts(padded))
 	_, err := n1.VerifyDialer(padded)
-	require.ErrorIs(t, err, certs.ErrUnknownAuthority)
+	require.ErrorIs(t, err, certs.ErrUnknownCA)
 }
 
 func TestNodeNoticesACertificateThatCannotWork(t *testing.T) {
 	root, issuing, shared := newOrganisation(t)
 	const names = serverName + " " + allNodes
 	for says, own := range map[string]holder{
-		"issuing authorities must follow":      {shared.key, shared.chain[:1]},
+		"issuing CAs must follow":              {shared.key, shared.chain[:1]},
 		"put the certificate first":            {shared.key, slices.Concat(issuing.chain, shared.chain)},
 		"lacks the DNS name locks.example.com": issuing.issue(t, allNodes),
 		"tls.nodes is wrong":                   issuing.issue(t, serverName),
@@ -266,8 +266,8 @@ func TestNodeNoticesACertificateThatCannotWork(t *testing.T) {
 		"usage clientAuth":                     issuing.issue(t, names, onlyFor(x509.ExtKeyUsageServerAuth)),
 		"usage serverAuth":                     issuing.issue(t, names, onlyFor(x509.ExtKeyUsageClientAuth)),
 		"usage digitalSignature":               issuing.issue(t, names, func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageCRLSign }),
-		`clock: certificate of "Old"`:          root.issue(t, "cn:Old", isAuthority, endsIn(-time.Second)).issue(t, names),
-		"subject of its authority":             issuing.issue(t, names+" cn:Issuing"),
+		`clock: certificate of "Old"`:          root.issue(t, "cn:Old", isCA, endsIn(-time.Second)).issue(t, names),
+		"subject of its CA":                    issuing.issue(t, names+" cn:Issuing"),
 	} {
 		loaded, err := certs.LoadNode(root.bundle(), own.pair(t), wall, naming, "n1")
 		if err == nil {
@@ -283,7 +283,7 @@ func TestDatesOfAnOrganisationsCertificates(t *testing.T) {
 	fresh := shared.asNode(t, root, "n1")
 	assert.True(t, fresh.Issued.Before(now), "a revocation now covers it")
 	assert.Empty(t, fresh.Warnings(month))
-	ending := root.issue(t, "cn:Old", isAuthority, endsIn(time.Hour)).issue(t, serverName+" "+allNodes).asNode(t, root, "n1")
+	ending := root.issue(t, "cn:Old", isCA, endsIn(time.Hour)).issue(t, serverName+" "+allNodes).asNode(t, root, "n1")
 	assert.Equal(t, now.Add(time.Hour), ending.NotAfter)
 	assert.Len(t, ending.Warnings(month), 1)
 }

@@ -18,7 +18,7 @@ const (
 const (
 	// maxCommonName is the limit of X.509, in characters.
 	maxCommonName = 64
-	// MaxPrincipal is the maximum length in bytes of a principal in the certificate of another authority.
+	// MaxPrincipal is the maximum length in bytes of a principal in the certificate of another CA.
 	MaxPrincipal = 256
 )
 
@@ -43,7 +43,7 @@ func (p Pattern) Check() error {
 	return nil
 }
 
-// CheckForNodes is like Check, and also refuses a pattern that matches every name.
+// CheckForNodes is like Check, and also rejects a pattern that matches every name.
 func (p Pattern) CheckForNodes() error {
 	if p == commonName+"*" || p == dnsName+"*" || p == spiffeID+"*" {
 		return fmt.Errorf("%w: %q matches the certificates of others, too: use names that only nodes get, such as dns:*.locks.example.com",
@@ -72,7 +72,7 @@ func CheckDNSName(name string) error {
 }
 
 // namesOf returns the names in a certificate, each with the prefix of its field. It ignores a field that should have one value
-// and has several: the authority may have checked only one of them.
+// and has several: the CA may have checked only one of them.
 func namesOf(cert *x509.Certificate) []string {
 	var names []string
 	commonNames := 0

@@ -20,9 +20,9 @@ const (
 // markers begin the first and the last line of a PEM block.
 var beginMarker, endMarker = []byte("-----BEGIN "), []byte("-----END ")
 
-// ParseBundle returns the certificates of the authorities in text, which has at least one. Between them it
+// ParseBundle returns the certificates of the CAs in text, which has at least one. Between them it
 // allows empty lines, and comments that begin with #. Anything else is an error that names the line: a
-// damaged or foreign block that was skipped would silently remove an authority.
+// damaged or foreign block that was skipped would silently remove a CA.
 func ParseBundle(text []byte) ([]*x509.Certificate, error) {
 	var all []*x509.Certificate
 	for line := 1; len(text) > 0; {
@@ -36,7 +36,7 @@ func ParseBundle(text []byte) ([]*x509.Certificate, error) {
 			return nil, fmt.Errorf("%w: line %d is neither part of a certificate nor a comment", ErrPEM, line)
 		}
 		block, rest := cutBlock(text)
-		cert, err := parseAuthority(block)
+		cert, err := parseCA(block)
 		if err != nil {
 			return nil, fmt.Errorf("%w: the block in line %d %w", ErrPEM, line, err)
 		}
@@ -66,13 +66,13 @@ func cutBlock(text []byte) (block, rest []byte) {
 	return text[:end], text[end:]
 }
 
-func parseAuthority(text []byte) (*x509.Certificate, error) {
+func parseCA(text []byte) (*x509.Certificate, error) {
 	block, _ := pem.Decode(text)
 	switch {
 	case block == nil || bytes.Count(text, beginMarker) > 1: // Decode would skip a block without an end
 		return nil, fmt.Errorf("is incomplete or damaged")
 	case strings.HasSuffix(block.Type, keyBlock):
-		return nil, fmt.Errorf("is a private key: keep only certificates of authorities here")
+		return nil, fmt.Errorf("is a private key: keep only certificates of CAs here")
 	case block.Type != certBlock:
 		return nil, fmt.Errorf("is a %q, not a %s", block.Type, certBlock)
 	}
@@ -81,15 +81,15 @@ func parseAuthority(text []byte) (*x509.Certificate, error) {
 		return nil, fmt.Errorf("is damaged: %w", err)
 	}
 	if !cert.IsCA || !cert.BasicConstraintsValid {
-		return nil, fmt.Errorf("is the certificate of %q, which is not an authority", cert.Subject.CommonName)
+		return nil, fmt.Errorf("is the certificate of %q, which is not a CA", cert.Subject.CommonName)
 	}
 	return cert, nil
 }
 
-// EncodeBundle is the inverse of ParseBundle. A comment before each certificate says which authority it is.
-func EncodeBundle(authorities []*x509.Certificate) []byte {
+// EncodeBundle is the inverse of ParseBundle. A comment before each certificate says which CA it is.
+func EncodeBundle(cas []*x509.Certificate) []byte {
 	var b bytes.Buffer
-	for _, a := range authorities {
+	for _, a := range cas {
 		fmt.Fprintf(&b, "# %s, valid until %s\n", strings.ToValidUTF8(nameOf(a), "?"), date(a.NotAfter))
 		_ = pem.Encode(&b, &pem.Block{Type: certBlock, Bytes: a.Raw}) // a buffer takes everything
 	}
@@ -109,7 +109,7 @@ func ParseCertificate(text []byte) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// parseChain returns a certificate and the issuing authorities that follow it in text. It skips other blocks, such as a key.
+// parseChain returns a certificate and the issuing CAs that follow it in text. It skips other blocks, such as a key.
 func parseChain(text []byte) ([]*x509.Certificate, error) {
 	var all []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
@@ -121,7 +121,7 @@ func parseChain(text []byte) ([]*x509.Certificate, error) {
 			return nil, fmt.Errorf("%w: certificate: %w", ErrPEM, err)
 		}
 		if len(all) > 0 && !cert.IsCA {
-			return nil, fmt.Errorf("%w: %q is not an authority: put the certificate first, and then its issuing authorities", ErrPEM, subject(cert))
+			return nil, fmt.Errorf("%w: %q is not a CA: put the certificate first, and then its issuing CAs", ErrPEM, subject(cert))
 		}
 		all = append(all, cert)
 	}
@@ -129,12 +129,12 @@ func parseChain(text []byte) ([]*x509.Certificate, error) {
 	case len(all) == 0:
 		return nil, fmt.Errorf("%w: no %s block", ErrPEM, certBlock)
 	case len(all) > maxChain:
-		return nil, fmt.Errorf("%w: %d certificates, at most %d: keep only one and its issuing authorities", ErrPEM, len(all), maxChain)
+		return nil, fmt.Errorf("%w: %d certificates, at most %d: keep only one and its issuing CAs", ErrPEM, len(all), maxChain)
 	}
 	return all, nil
 }
 
-// checkUsable returns an ErrKind if common TLS libraries would refuse a node's certificate.
+// checkUsable returns an ErrKind if common TLS libraries would reject a node's certificate.
 func checkUsable(cert *x509.Certificate) error {
 	usable := true
 	switch key := cert.PublicKey.(type) {
@@ -144,10 +144,10 @@ func checkUsable(cert *x509.Certificate) error {
 		usable = key.Params().BitSize >= 256
 	}
 	if !usable {
-		return fmt.Errorf("%w: peers refuse a key of this size: use ECDSA with P-256, or RSA with 2048 to 8192 bits", ErrKind)
+		return fmt.Errorf("%w: peers reject a key of this size: use ECDSA with P-256, or RSA with 2048 to 8192 bits", ErrKind)
 	}
 	if !cert.IsCA && bytes.Equal(cert.RawSubject, cert.RawIssuer) {
-		return fmt.Errorf("%w: it has the subject of its authority, so OpenSSL takes it for self-signed: use another common name", ErrKind)
+		return fmt.Errorf("%w: it has the subject of its CA, so OpenSSL takes it for self-signed: use another common name", ErrKind)
 	}
 	if cert.KeyUsage != 0 && cert.KeyUsage&x509.KeyUsageDigitalSignature == 0 {
 		return fmt.Errorf("%w: it lacks the key usage digitalSignature", ErrKind)

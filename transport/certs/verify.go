@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// idBytes is how many bytes of its key ID tell an authority apart.
+// idBytes is how many bytes of its key ID tell a CA apart.
 const idBytes = 4
 
 // VerifyDialer checks the certificates that a process showed when it connected. It returns the ID of the
-// trusted authority from which the first one descends, or one of this package's errors.
+// trusted CA from which the first one descends, or one of this package's errors.
 func (c *Credentials) VerifyDialer(shown []*x509.Certificate) (issuer string, err error) {
 	verified, err := c.verify("" /* file */, shown, x509.ExtKeyUsageClientAuth)
 	if err != nil {
@@ -25,25 +25,25 @@ func (c *Credentials) VerifyDialer(shown []*x509.Certificate) (issuer string, er
 	if err != nil {
 		return "", err
 	}
-	if node != "" && slices.ContainsFunc(verified[1:], limitsUsage) { // an authority for clients must not make nodes
+	if node != "" && slices.ContainsFunc(verified[1:], limitsUsage) { // a CA for clients must not make nodes
 		if _, err := c.verify("" /* file */, shown, x509.ExtKeyUsageServerAuth); err != nil {
 			return "", err
 		}
 	}
-	return AuthorityID(verified.root()), nil
+	return CAID(verified.root()), nil
 }
 
 func limitsUsage(cert *x509.Certificate) bool { return len(cert.ExtKeyUsage) > 0 }
 
-// Trusts reports whether the certificates of a verified peer descend from one of the authorities that are trusted now. It
+// Trusts reports whether the certificates of a verified peer descend from one of the CAs that are trusted now. It
 // ignores the clock.
 func (c *Credentials) Trusts(shown []*x509.Certificate) bool { return c.chainOf(shown) != nil }
 
-// Former reports whether the authority with an ID is trusted, but older than the one that issued the
-// process's own certificate. It is about to be dropped. The order of an organisation's authorities means nothing.
+// Former reports whether the CA with an ID is trusted, but older than the one that issued the
+// process's own certificate. It is about to be dropped. The order of an organisation's CAs means nothing.
 func (c *Credentials) Former(id string) bool {
-	for _, a := range c.authorities {
-		switch AuthorityID(a) {
+	for _, a := range c.cas {
+		switch CAID(a) {
 		case c.Issuer:
 			return false
 		case id:
@@ -59,7 +59,7 @@ func (c *Credentials) verify(file string, shown []*x509.Certificate, usage x509.
 		return nil, ErrNoCertificate
 	}
 	intermediates := x509.NewCertPool()
-	for _, issuer := range c.issuers(shown)[len(c.authorities):] {
+	for _, issuer := range c.issuers(shown)[len(c.cas):] {
 		intermediates.AddCert(issuer[0])
 	}
 	chains, err := shown[0].Verify(x509.VerifyOptions{
@@ -75,7 +75,7 @@ func (c *Credentials) verify(file string, shown []*x509.Certificate, usage x509.
 func (c *Credentials) explain(file string, shown []*x509.Certificate, usage x509.ExtKeyUsage, err error) error {
 	leaf, signed := described(file, shown[0]), c.chainOf(shown)
 	if signed == nil {
-		return fmt.Errorf("%w: %s; %s trusts only %s", ErrUnknownAuthority, leaf, c.here(), c.trusted())
+		return fmt.Errorf("%w: %s; %s trusts only %s", ErrUnknownCA, leaf, c.here(), c.trusted())
 	}
 	if err := c.expired(file, signed); err != nil {
 		return err
@@ -85,9 +85,9 @@ func (c *Credentials) explain(file string, shown []*x509.Certificate, usage x509
 		if usage == x509.ExtKeyUsageServerAuth {
 			name = "serverAuth"
 		}
-		return fmt.Errorf("%w: %s may not be used this way: it or its authority lacks the extended key usage %s", ErrKind, leaf, name)
+		return fmt.Errorf("%w: %s may not be used this way: it or its CA lacks the extended key usage %s", ErrKind, leaf, name)
 	}
-	return fmt.Errorf("%w: %s: %w", ErrUnknownAuthority, leaf, err)
+	return fmt.Errorf("%w: %s: %w", ErrUnknownCA, leaf, err)
 }
 
 // expired returns an ErrExpired that names the first certificate of a chain that is not valid now. file is
@@ -119,27 +119,27 @@ func (c *Credentials) clock() string {
 	return "the clock of node " + c.Node + " says " + date(c.wall())
 }
 
-// trusted names the trusted authorities.
+// trusted names the trusted CAs.
 func (c *Credentials) trusted() string {
-	names := make([]string, len(c.authorities))
-	for i, a := range c.authorities {
+	names := make([]string, len(c.cas))
+	for i, a := range c.cas {
 		names[i] = nameOf(a)
 	}
 	return strings.Join(names, " and ")
 }
 
-// AuthorityID returns a short ID of an authority, which tells authorities of the same name apart.
-func AuthorityID(authority *x509.Certificate) string {
-	id := authority.SubjectKeyId
+// CAID returns a short ID of a CA, which tells CAs of the same name apart.
+func CAID(ca *x509.Certificate) string {
+	id := ca.SubjectKeyId
 	if len(id) < idBytes {
-		sum := sha256.Sum256(authority.RawSubjectPublicKeyInfo)
+		sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
 		id = sum[:]
 	}
 	return hex.EncodeToString(id[:idBytes])
 }
 
-func nameOf(authority *x509.Certificate) string {
-	return fmt.Sprintf("%q (%s)", authority.Subject.CommonName, AuthorityID(authority))
+func nameOf(ca *x509.Certificate) string {
+	return fmt.Sprintf("%q (%s)", ca.Subject.CommonName, CAID(ca))
 }
 
 // describe names a certificate, its issuer and its validity.

@@ -27,7 +27,7 @@ func (c *Credentials) Due(within time.Duration) bool {
 	return c.wall().Add(Notice(c.certificate.Leaf, within)).After(c.NotAfter)
 }
 
-// Warnings returns a warning for the process's own certificate, and for each trusted authority, if it
+// Warnings returns a warning for the process's own certificate, and for each trusted CA, if it
 // expires within its Notice.
 func (c *Credentials) Warnings(within time.Duration) []Warning {
 	var all []Warning
@@ -44,12 +44,12 @@ func (c *Credentials) Warnings(within time.Duration) []Warning {
 	add(leaf, c.NotAfter,
 		fmt.Sprintf("the certificate of %s expires on %s: %s", c.Principal, on, renew),
 		fmt.Sprintf("the certificate of %s expired on %s, so nobody accepts new connections from here: %s", c.Principal, on, renew))
-	for _, a := range c.authorities {
+	for _, a := range c.cas {
 		name, on := nameOf(a), date(a.NotAfter)
-		replace := "replace it" + withCommand(a, "authority add")
+		replace := "replace it" + withCommand(a, "ca add")
 		add(a, a.NotAfter,
-			fmt.Sprintf("the authority %s expires on %s, and with it all certificates that it issued: %s", name, on, replace),
-			fmt.Sprintf("the authority %s expired on %s, and with it all certificates that it issued: "+
+			fmt.Sprintf("the CA %s expires on %s, and with it all certificates that it issued: %s", name, on, replace),
+			fmt.Sprintf("the CA %s expired on %s, and with it all certificates that it issued: "+
 				"%s, or remove it from ca.pem if no certificate is left", name, on, replace))
 	}
 	return all

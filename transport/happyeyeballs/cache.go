@@ -50,7 +50,7 @@ func NewCache(resolver Resolver, clock clockwork.Clock) *Cache {
 // Close ends all lookups in the background.
 func (c *Cache) Close() { c.end() }
 
-// LookupNetIP implements Resolver. It always asks the resolver. An answer that comes too late counts for the next call.
+// LookupNetIP implements Resolver. It always asks the resolver. A response that comes too late counts for the next call.
 func (c *Cache) LookupNetIP(ctx context.Context, family, host string) ([]netip.Addr, error) {
 	q := query{family, host}
 	if len(c.lastGood(q)) == 0 {

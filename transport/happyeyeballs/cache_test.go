@@ -13,13 +13,13 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// answer is what a dns says to each question. Without an address, it fails.
-type answer struct {
+// response is what a dns says to each question. Without an address, it fails.
+type response struct {
 	address string
 	after   time.Duration
 }
 
-type dns struct{ atomic.Pointer[answer] }
+type dns struct{ atomic.Pointer[response] }
 
 func (d *dns) LookupNetIP(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 	a := d.Load()
@@ -38,22 +38,22 @@ func TestLastGoodAddressesOutliveTheDNS(t *testing.T) {
 		clock, server := clockwork.NewRealClock(), new(dns)
 		cache := NewCache(server, clock)
 		defer cache.Close()
-		server.Store(&answer{address: "10.0.0.1"})
+		server.Store(&response{address: "10.0.0.1"})
 		cache.Keep([]string{"n1:7411"})
 		synctest.Wait()
-		server.Store(&answer{address: "10.0.0.2"})
+		server.Store(&response{address: "10.0.0.2"})
 		clock.Sleep(refreshInterval)
 		synctest.Wait()
 		for _, step := range []struct {
 			name string
-			says answer
+			says response
 			want string
 		}{
-			{"silence, for a name that was never dialed", answer{after: time.Hour}, "10.0.0.2"},
-			{"a failure", answer{}, "10.0.0.2"},
-			{"a move", answer{address: "10.0.0.3"}, "10.0.0.3"},
-			{"a late answer", answer{"10.0.0.4", time.Second}, "10.0.0.3"},
-			{"the next dial", answer{"10.0.0.4", time.Second}, "10.0.0.4"},
+			{"silence, for a name that was never dialed", response{after: time.Hour}, "10.0.0.2"},
+			{"a failure", response{}, "10.0.0.2"},
+			{"a move", response{address: "10.0.0.3"}, "10.0.0.3"},
+			{"a late answer", response{"10.0.0.4", time.Second}, "10.0.0.3"},
+			{"the next dial", response{"10.0.0.4", time.Second}, "10.0.0.4"},
 		} {
 			server.Store(&step.says)
 			began := clock.Now()

@@ -172,14 +172,14 @@ func (r *race) closeLate() {
 	}()
 }
 
-// failure returns why no address could be reached. The error is ErrRefused only if all nodes refused.
+// failure returns why no address could be reached. The error is ErrRejected only if all nodes rejected.
 func (r *race) failure() error {
 	if len(r.tried) == 0 {
 		slices.SortStableFunc(r.unknown, func(a, b error) int { return notFound(a) - notFound(b) })
 		return fmt.Errorf("%w: %s: %w", transport.ErrUnreachable, r.address, r.unknown[0])
 	}
-	refused := func(err error) bool { return errors.Is(err, transport.ErrRefused) }
-	i := max(slices.IndexFunc(r.failed, func(err error) bool { return !refused(err) }), 0)
+	rejected := func(err error) bool { return errors.Is(err, transport.ErrRejected) }
+	i := max(slices.IndexFunc(r.failed, func(err error) bool { return !rejected(err) }), 0)
 	return besides(r.failed[i], slices.Delete(slices.Clone(r.failed), i, i+1))
 }
 

@@ -34,7 +34,7 @@ func ID(password string) (id string, ok bool) {
 	return rest[:idDigits], true
 }
 
-// Valid reports whether a password that somebody else has generated has the form of those of New. It refuses a secret with fewer
+// Valid reports whether a password that somebody else has generated has the form of those of New. It rejects a secret with fewer
 // than six different digits, which is a placeholder: less than one random secret in a trillion is like that.
 func Valid(password string) bool {
 	if _, ok := ID(password); !ok {

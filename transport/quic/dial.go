@@ -45,7 +45,7 @@ func (n *Network) dialOne(ctx context.Context, to netip.AddrPort, label string) 
 }
 
 func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort, own *certs.Credentials) (*conn, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, n.cfg.HandshakeTimeout, authn.ErrNoAnswer)
+	ctx, cancel := context.WithTimeoutCause(ctx, n.cfg.HandshakeTimeout, authn.ErrNoResponse)
 	defer cancel()
 	quicConn, err := from.quic.Dial(ctx, net.UDPAddrFromAddrPort(to), own.ClientTLS(Protocol), n.cfg.quic())
 	if err != nil {
@@ -61,7 +61,7 @@ func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort
 		c, err = n.newConn(quicConn, peer)
 	}
 	if err != nil {
-		_ = quicConn.CloseWithError(codeRefused, err.Error())
+		_ = quicConn.CloseWithError(codeRejected, err.Error())
 		return nil, err
 	}
 	return c, nil

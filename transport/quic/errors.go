@@ -15,9 +15,9 @@ import (
 
 // Codes for closing a connection. The reason is sent in addition.
 const (
-	codeClosed  quicgo.ApplicationErrorCode = 0
-	codeRefused                             = quicgo.ApplicationErrorCode(authn.CodeRefused)
-	codeBusy                                = quicgo.ApplicationErrorCode(authn.CodeBusy)
+	codeClosed   quicgo.ApplicationErrorCode = 0
+	codeRejected                             = quicgo.ApplicationErrorCode(authn.CodeRejected)
+	codeBusy                                 = quicgo.ApplicationErrorCode(authn.CodeBusy)
 )
 
 // codeWaited is TLS's internal_error. It ends a handshake that has waited in the queue for too long.
@@ -66,16 +66,16 @@ func streamError(operation string, err error) error {
 
 // dialError converts the error of a failed dial for authn.At. own is the certificate that this process showed.
 func dialError(own *certs.Credentials, err error) error {
-	if refused, is := errors.AsType[*quicgo.TransportError](err); is {
+	if rejected, is := errors.AsType[*quicgo.TransportError](err); is {
 		switch {
-		case refused.ErrorCode == quicgo.ConnectionRefused, refused.ErrorCode == codeWaited && refused.Remote:
+		case rejected.ErrorCode == quicgo.ConnectionRefused, rejected.ErrorCode == codeWaited && rejected.Remote:
 			return authn.ErrOverloaded
-		case refused.ErrorCode.IsCryptoError() && refused.Remote:
-			return authn.Alerted(own, refused.ErrorCode.Message())
-		case refused.ErrorCode.IsCryptoError():
-			return authn.Rejected(refused)
-		case !refused.Remote && refused.ErrorCode == quicgo.InternalError && refused.ErrorMessage != "":
-			return errors.New(refused.ErrorMessage) // the system did not send the packet, and says why
+		case rejected.ErrorCode.IsCryptoError() && rejected.Remote:
+			return authn.Alerted(own, rejected.ErrorCode.Message())
+		case rejected.ErrorCode.IsCryptoError():
+			return authn.Rejected(rejected)
+		case !rejected.Remote && rejected.ErrorCode == quicgo.InternalError && rejected.ErrorMessage != "":
+			return errors.New(rejected.ErrorMessage) // the system did not send the packet, and says why
 		}
 	}
 	if closed, is := errors.AsType[*quicgo.ApplicationError](err); is {

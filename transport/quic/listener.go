@@ -79,7 +79,7 @@ func (l *listener) admit(quicConn *quicgo.Conn) {
 	shown := quicConn.ConnectionState().TLS.PeerCertificates
 	peer, err := l.network.deps.Auth.Admit(incomingOf(quicConn.Context()), quicConn.RemoteAddr(), shown)
 	if err != nil {
-		code, reason := authn.Refusal(err)
+		code, reason := authn.Rejection(err)
 		_ = quicConn.CloseWithError(quicgo.ApplicationErrorCode(code), reason)
 		return
 	}
@@ -89,7 +89,7 @@ func (l *listener) admit(quicConn *quicgo.Conn) {
 	}
 	c, err := l.greet(quicConn, peer)
 	if err != nil {
-		_ = quicConn.CloseWithError(codeRefused, transport.ClipReason(err.Error()))
+		_ = quicConn.CloseWithError(codeRejected, transport.ClipReason(err.Error()))
 		return
 	}
 	l.network.windows.accept(quicConn.Context(), c.peer)

@@ -180,8 +180,8 @@ func (n *Network) open(address string) (*socket, error) {
 }
 
 // serverTLS returns a configuration that reads the credentials at every handshake. The listener verifies the
-// dialer afterwards, so that it can tell the dialer why it refuses. During many handshakes, TLS does it: otherwise unauthenticated peers
-// could open thousands of streams before they are refused.
+// dialer afterwards, so that it can tell the dialer why it rejects. During many handshakes, TLS does it: otherwise unauthenticated peers
+// could open thousands of streams before they are rejected.
 func (n *Network) serverTLS(closed <-chan struct{}) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,

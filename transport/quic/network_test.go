@@ -92,18 +92,18 @@ func TestListenerAndDialerShareASocket(t *testing.T) {
 }
 
 // Until the end of a handshake, a stranger can open no stream.
-func TestCertificatesAreRefusedEarlyWhenThereAreManyHandshakes(t *testing.T) {
+func TestCertificatesAreRejectedEarlyWhenThereAreManyHandshakes(t *testing.T) {
 	home := certstest.New(t)
 	pair, err := home.IssueNode("n1", nil, certstest.For(time.Hour))
 	require.NoError(t, err)
 	credentials, err := certs.Load(home.Bundle, pair, func() time.Time { return clockwork.NewRealClock().Now().Add(30 * time.Minute) })
 	require.NoError(t, err)
-	refused := make(chan error, 1)
+	rejected := make(chan error, 1)
 	gate := authn.New(authn.Deps{
 		Credentials: func() *certs.Credentials { return credentials }, Clock: clockwork.NewFakeClock(),
-		Refused: func(remote string, why error) {
+		Rejected: func(remote string, why error) {
 			assert.Contains(t, remote, "127.0.0.1:")
-			refused <- why
+			rejected <- why
 		},
 	})
 	server, err := quic.New(quic.DefaultConfig(), quic.Deps{Sockets: quic.UDP, Auth: gate})
@@ -117,9 +117,9 @@ func TestCertificatesAreRefusedEarlyWhenThereAreManyHandshakes(t *testing.T) {
 	short, err := home.IssueClient("alice", certstest.For(time.Minute))
 	require.NoError(t, err)
 	_, err = newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Load(t, short)).Dial(limited(t), listener.Addr())
-	require.ErrorIs(t, err, transport.ErrRefused)
+	require.ErrorIs(t, err, transport.ErrRejected)
 	require.ErrorContains(t, err, "does not accept this process's certificate")
-	require.ErrorIs(t, <-refused, certs.ErrExpired)
+	require.ErrorIs(t, <-rejected, certs.ErrExpired)
 	_, err = newNetwork(t, quic.DefaultConfig(), quic.UDP, home.Client(t, "alice")).Dial(limited(t), listener.Addr())
 	require.NoError(t, err)
 }

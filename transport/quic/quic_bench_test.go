@@ -66,14 +66,14 @@ func BenchmarkQUICThroughputSmallMessages(b *testing.B) {
 	go echoFrames(server)
 	const outstanding = 64
 	requests := transport.NewFrameWriter(client, 1<<20)
-	answers := transport.NewFrameReader(client, 1<<16)
+	responses := transport.NewFrameReader(client, 1<<16)
 	message := make([]byte, 60)
 	for range outstanding {
 		require.NoError(b, requests.TryEnqueue(message))
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := answers.Read(); err != nil {
+		if _, err := responses.Read(); err != nil {
 			b.Fatal(err)
 		}
 		if err := requests.TryEnqueue(message); err != nil {

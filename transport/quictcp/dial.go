@@ -25,9 +25,9 @@ const (
 	// connectedStart takes its place once a TCP socket is connected. A slow handshake then means a busy node, to which a second
 	// handshake would add work. But it may also mean a proxy that accepts everything.
 	connectedStart = 1200 * time.Millisecond
-	// refusalTimeout is how long a refusal waits for the other transport. A firewall that inspects TLS shows a foreign
+	// rejectionTimeout is how long a rejection waits for the other transport. A firewall that inspects TLS shows a foreign
 	// certificate, and may still let QUIC pass.
-	refusalTimeout = 500 * time.Millisecond
+	rejectionTimeout = 500 * time.Millisecond
 	// minRetryTimeout is the minimum time that the preferred transport gets for its second chance.
 	minRetryTimeout = 50 * time.Millisecond
 	// rememberFor is how long the fallback goes first at an address where only the fallback has worked.
@@ -160,10 +160,10 @@ func (d *dialer) race(ctx context.Context, address string, first, second transpo
 			return one
 		}
 	}
-	if !errors.Is(one.err, transport.ErrRefused) {
+	if !errors.Is(one.err, transport.ErrRejected) {
 		return decide(one, <-results)
 	}
-	if other, ended := d.within(refusalTimeout, results); ended && other.final() {
+	if other, ended := d.within(rejectionTimeout, results); ended && other.final() {
 		return other
 	}
 	return one
@@ -183,7 +183,7 @@ func (d *dialer) within(timeout time.Duration, results <-chan attempt) (attempt,
 
 // decide returns the later attempt. If neither has reached a node, the error also says why the earlier one has failed.
 func decide(earlier, later attempt) attempt {
-	if later.final() || errors.Is(later.err, transport.ErrRefused) || earlier.err.Error() == later.err.Error() {
+	if later.final() || errors.Is(later.err, transport.ErrRejected) || earlier.err.Error() == later.err.Error() {
 		return later
 	}
 	why := earlier.err

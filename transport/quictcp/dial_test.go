@@ -23,7 +23,7 @@ type line struct {
 	transport.Network
 	takes time.Duration
 	err   error
-	// connects says that the socket is connected at once. lost is how many of the first dials get no answer.
+	// connects says that the socket is connected at once. lost is how many of the first dials get no response.
 	connects    bool
 	lost        int64
 	dials, open atomic.Int64
@@ -34,12 +34,12 @@ const (
 	never = 3 * time.Second
 )
 
-func blocked() *line { return &line{takes: never, err: authn.ErrNoAnswer} }
+func blocked() *line { return &line{takes: never, err: authn.ErrNoResponse} }
 
 func (l *line) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	takes, err := l.takes, l.err
 	if l.dials.Add(1) <= l.lost {
-		takes, err = never, authn.ErrNoAnswer
+		takes, err = never, authn.ErrNoResponse
 	}
 	if connected, racing := ctx.Value(connectedKey{}).(*atomic.Bool); racing && l.connects {
 		connected.Store(true)
@@ -68,7 +68,7 @@ func (c lineConn) Close(string) error {
 
 func TestDial(t *testing.T) {
 	const retry = minRetryTimeout + 2*quick
-	foreign, declined := authn.Rejected(certs.ErrUnknownAuthority), authn.Declined(nil, authn.CodeRefused, "no")
+	foreign, declined := authn.Rejected(certs.ErrUnknownCA), authn.Declined(nil, authn.CodeRejected, "no")
 	for _, c := range []struct {
 		name      string
 		asked     transport.Name
@@ -88,8 +88,8 @@ func TestDial(t *testing.T) {
 		{name: "a slow handshake", tcp: &line{takes: time.Second, connects: true}, want: transport.TCP, after: time.Second, dials: 1},
 		{name: "a mute proxy", tcp: &line{lost: 2, connects: true}, want: transport.QUIC, after: connectedStart + quick + retry, dials: 3},
 		{name: "a firewall inspects TLS", tcp: &line{err: foreign}, want: transport.QUIC, after: quick, dials: 3},
-		{name: "a foreign cluster", tcp: &line{err: foreign}, quic: blocked(), err: certs.ErrUnknownAuthority, after: refusalTimeout, dials: 2},
-		{name: "the node refuses", tcp: &line{err: declined}, err: transport.ErrRefused, dials: 1},
+		{name: "a foreign cluster", tcp: &line{err: foreign}, quic: blocked(), err: certs.ErrUnknownCA, after: rejectionTimeout, dials: 2},
+		{name: "the node rejects", tcp: &line{err: declined}, err: transport.ErrRejected, dials: 1},
 		{name: "the node is busy", tcp: &line{err: authn.ErrOverloaded}, err: transport.ErrBusy, dials: 1},
 		{name: "nothing answers", tcp: blocked(), quic: blocked(), err: transport.ErrUnreachable, after: headStart + never, dials: 2},
 		{name: "only QUIC", asked: transport.QUIC, quic: blocked(), err: transport.ErrUnreachable, after: never, dials: 1},

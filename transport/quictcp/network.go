@@ -69,7 +69,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{Sockets: deps.UDP, Auth: deps.Auth, Resolver: names})
 	overTCP, tcpErr := tcp.New(cfg.TCP, tcp.Deps{
 		Sockets: notifyingSockets{deps.TCP}, Security: tcp.TLS(deps.Auth), Clock: clock, Resolver: names, Full: deps.Full,
-		Refused: deps.Auth.Report,
+		Rejected: deps.Auth.Report,
 	})
 	if err := errors.Join(cfg.Dial.Validate(), udpErr, tcpErr); err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ import (
 
 // A server's clock may reject a certificate that the dialer considers valid. Dial must return that
 // rejection, although the dialer's handshake was complete.
-func TestDial_ServerRefusesCertificate(t *testing.T) {
+func TestDial_ServerRejectsCertificate(t *testing.T) {
 	eachTransport(t, func(t *testing.T, via transport.Name) {
 		home := certstest.New(t)
 		pair, err := home.IssueNode("n1", nil, certstest.For(time.Hour))
@@ -38,16 +38,16 @@ func TestDial_ServerRefusesCertificate(t *testing.T) {
 		listener := listen(t, n, "127.0.0.1:0")
 
 		_, err = newParty(t, via, home.Load(t, short)).Dial(limited(t), listener.Addr())
-		require.ErrorIs(t, err, transport.ErrRefused)
+		require.ErrorIs(t, err, transport.ErrRejected)
 		require.ErrorIs(t, err, certs.ErrExpired)
 		require.ErrorContains(t, err, "the clock of node n1 says "+later().UTC().Format("2006-01-02T15:"))
 		require.ErrorContains(t, err, "the clock here says ")
 		require.Contains(t, n.log.String(), certs.ErrExpired.Error())
 		require.Contains(t, n.log.String(), "alice")
-		refused := <-n.refused
-		require.ErrorIs(t, refused, certs.ErrExpired)
-		require.ErrorContains(t, refused, "127.0.0.1:")
-		require.Empty(t, n.refused, "a refusal is final")
+		rejected := <-n.rejected
+		require.ErrorIs(t, rejected, certs.ErrExpired)
+		require.ErrorContains(t, rejected, "127.0.0.1:")
+		require.Empty(t, n.rejected, "a rejection is final")
 	})
 }
 
@@ -56,8 +56,8 @@ func TestDial_StrangerSaysWhy(t *testing.T) {
 		listener := listen(t, newParty(t, via, certstest.New(t).Node(t, "n1")), "127.0.0.1:0")
 		client := newParty(t, via, certstest.New(t).Client(t, "alice"))
 		_, err := client.Dial(limited(t), listener.Addr())
-		require.ErrorIs(t, err, transport.ErrRefused)
-		require.ErrorIs(t, err, certs.ErrUnknownAuthority)
+		require.ErrorIs(t, err, transport.ErrRejected)
+		require.ErrorIs(t, err, certs.ErrUnknownCA)
 	})
 }
 
@@ -126,7 +126,7 @@ func TestBacklog(t *testing.T) {
 			_, err = client.Dial(limited(t), listener.Addr())
 		}
 		require.ErrorIs(t, err, transport.ErrBusy)
-		require.NotErrorIs(t, err, transport.ErrRefused)
+		require.NotErrorIs(t, err, transport.ErrRejected)
 		require.ErrorContains(t, err, "too many")
 		accepted, err := listener.Accept(limited(t))
 		require.NoError(t, err)
@@ -218,7 +218,7 @@ func TestHandshakesCount(t *testing.T) {
 		}))
 		require.Greater(t, all, roomAfter(func(address string) {
 			_, err := newParty(t, via, certstest.New(t).Client(t, "mallory")).Dial(limited(t), address)
-			require.ErrorIs(t, err, transport.ErrRefused)
+			require.ErrorIs(t, err, transport.ErrRejected)
 		}))
 	})
 }
@@ -243,7 +243,7 @@ func TestAutoOverRealSockets(t *testing.T) {
 }
 
 // The port is shared by ALPN, so a valid certificate alone does not lead to Lockstep's frames.
-func TestOtherProtocolsAreRefused(t *testing.T) {
+func TestOtherProtocolsAreRejected(t *testing.T) {
 	home := certstest.New(t)
 	listener := listen(t, newParty(t, transport.Auto, home.Node(t, "n1")), "127.0.0.1:0")
 	for _, protocols := range [][]string{nil, {"h2"}, {quic.Protocol}, {"h2", tcp.Protocol}} {

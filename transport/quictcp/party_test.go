@@ -44,19 +44,19 @@ func eachTransport(t *testing.T, test func(*testing.T, transport.Name)) {
 type party struct {
 	*quictcp.Network
 	*authn.Authenticator
-	now     atomic.Pointer[certs.Credentials]
-	clock   *clockwork.FakeClock
-	log     lockedBuffer
-	refused chan error
+	now      atomic.Pointer[certs.Credentials]
+	clock    *clockwork.FakeClock
+	log      lockedBuffer
+	rejected chan error
 }
 
 func newParty(t *testing.T, via transport.Name, own *certs.Credentials, changes ...func(*quictcp.Config, *quictcp.Deps)) *party {
 	t.Helper()
-	p := &party{clock: clockwork.NewFakeClock(), refused: make(chan error, 16)}
+	p := &party{clock: clockwork.NewFakeClock(), rejected: make(chan error, 16)}
 	p.now.Store(own)
 	p.Authenticator = authn.New(authn.Deps{
 		Credentials: p.now.Load, Logger: slog.New(slog.NewTextHandler(&p.log, nil)), Clock: stopped{p.clock, p.clock.Now()},
-		Refused: func(remote string, why error) { p.refused <- fmt.Errorf("%s: %w", remote, why) },
+		Rejected: func(remote string, why error) { p.rejected <- fmt.Errorf("%s: %w", remote, why) },
 	})
 	cfg, deps := quictcp.DefaultConfig(via), quictcp.Deps{Auth: p.Authenticator}
 	for _, change := range changes {

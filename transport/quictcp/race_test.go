@@ -25,7 +25,7 @@ type names struct {
 	ip4, ip6 atomic.Pointer[[]string]
 	// silent is the family that the DNS server does not answer for.
 	silent string
-	// asked, if set, receives a value for each request without an answer.
+	// asked, if set, receives a value for each request without a response.
 	asked chan struct{}
 }
 
@@ -99,7 +99,7 @@ func TestDial_Names(t *testing.T) {
 		address := net.JoinHostPort("locks.example.org", port)
 		client, stranger := home.Client(t, "alice"), certstest.New(t).Client(t, "mallory")
 
-		// Nothing listens at these addresses, so packets to them get no answer.
+		// Nothing listens at these addresses, so packets to them get no response.
 		dead := []string{"127.0.0.2", "127.0.0.3", "127.0.0.4", "::1"}
 		alive := named(append(slices.Clone(dead), "127.0.0.1")...)
 		t.Run("most addresses are dead", func(t *testing.T) {
@@ -143,25 +143,25 @@ func TestDial_Names(t *testing.T) {
 			_, err := dialing(t, via, client, r).Dial(ctx, address)
 			require.ErrorContains(t, err, "check the DNS server: enough")
 		})
-		t.Run("refused by the only one", func(t *testing.T) {
+		t.Run("rejected by the only one", func(t *testing.T) {
 			_, err := dialing(t, via, stranger, named("127.0.0.1")).Dial(limited(t), address)
-			require.ErrorIs(t, err, transport.ErrRefused)
+			require.ErrorIs(t, err, transport.ErrRejected)
 			require.ErrorContains(t, err, "127.0.0.1")
 		})
-		t.Run("refused by one, and the others are dead", func(t *testing.T) {
+		t.Run("rejected by one, and the others are dead", func(t *testing.T) {
 			n := newParty(t, via, stranger, resolving(named("127.0.0.1", "127.0.0.2", "127.0.0.3"), time.Second))
 			_, err = n.Dial(limited(t), address)
-			require.NotErrorIs(t, err, transport.ErrRefused, "the dead one may come back, and accept this client")
+			require.NotErrorIs(t, err, transport.ErrRejected, "the dead one may come back, and accept this client")
 			require.ErrorIs(t, err, transport.ErrUnreachable)
 			require.ErrorContains(t, err, "unknown certificate authority")
 			require.NotContains(t, err.Error(), "\n")
 		})
-		t.Run("refused by one, and the caller does not wait for the other one", func(t *testing.T) {
+		t.Run("rejected by one, and the caller does not wait for the other one", func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			_, err := dialing(t, via, stranger, named("127.0.0.1", "127.0.0.2")).Dial(ctx, address)
 			require.ErrorIs(t, err, context.DeadlineExceeded)
-			require.NotErrorIs(t, err, transport.ErrRefused)
+			require.NotErrorIs(t, err, transport.ErrRejected)
 			require.ErrorContains(t, err, "unknown certificate authority")
 		})
 	})

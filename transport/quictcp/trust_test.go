@@ -17,8 +17,8 @@ import (
 	"lockstep/transport/certs/certstest"
 )
 
-// Both sides say which authority the other one lacks, whoever notices first.
-func TestDial_WhileAnAuthorityIsReplaced(t *testing.T) {
+// Both sides say which CA the other one lacks, whoever notices first.
+func TestDial_WhileAnCAIsReplaced(t *testing.T) {
 	eachTransport(t, func(t *testing.T, via transport.Name) {
 		old, fresh := certstest.New(t), certstest.New(t)
 		all := fresh.Trusting(old)
@@ -27,19 +27,19 @@ func TestDial_WhileAnAuthorityIsReplaced(t *testing.T) {
 			node, client *certs.Credentials
 			says         string
 		}{
-			{"the node lacks the new authority", old.Node(t, "n1"), all.Client(t, "alice"), "node n1 trusts only"},
-			{"the client lacks the new authority", all.Node(t, "n1"), old.Client(t, "alice"), "this client trusts only"},
-			{"the node has dropped the old authority", fresh.Node(t, "n1"), old.Trusting(fresh).Client(t, "alice"), "node n1 trusts only"},
+			{"the node lacks the new CA", old.Node(t, "n1"), all.Client(t, "alice"), "node n1 trusts only"},
+			{"the client lacks the new CA", all.Node(t, "n1"), old.Client(t, "alice"), "this client trusts only"},
+			{"the node has dropped the old CA", fresh.Node(t, "n1"), old.Trusting(fresh).Client(t, "alice"), "node n1 trusts only"},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				listener := listen(t, newParty(t, via, c.node), "127.0.0.1:0")
 				_, err := newParty(t, via, c.client).Dial(limited(t), listener.Addr())
-				require.ErrorIs(t, err, transport.ErrRefused)
-				require.ErrorIs(t, err, certs.ErrUnknownAuthority)
-				require.ErrorContains(t, err, "refused: "+listener.Addr()+": "+certs.ErrUnknownAuthority.Error()+": ", "it says nothing of TLS")
+				require.ErrorIs(t, err, transport.ErrRejected)
+				require.ErrorIs(t, err, certs.ErrUnknownCA)
+				require.ErrorContains(t, err, "rejected: "+listener.Addr()+": "+certs.ErrUnknownCA.Error()+": ", "it says nothing of TLS")
 				require.ErrorContains(t, err, c.says)
-				require.ErrorContains(t, err, certs.AuthorityID(old.Certificate()))
-				require.ErrorContains(t, err, certs.AuthorityID(fresh.Certificate()))
+				require.ErrorContains(t, err, certs.CAID(old.Certificate()))
+				require.ErrorContains(t, err, certs.CAID(fresh.Certificate()))
 			})
 		}
 	})
@@ -57,7 +57,7 @@ func TestConnectionsOfFormerCredentials(t *testing.T) {
 			require.NoError(t, err)
 			return conn
 		}
-		oldID, freshID := certs.AuthorityID(old.Certificate()), certs.AuthorityID(fresh.Certificate())
+		oldID, freshID := certs.CAID(old.Certificate()), certs.CAID(fresh.Certificate())
 		first := connect()
 		require.Equal(t, map[string]int{oldID: 1}, node.Clients())
 		require.Empty(t, slices.Concat(node.Distrusted(), client.Distrusted(), node.Outdated(), client.Outdated()))
@@ -73,20 +73,20 @@ func TestConnectionsOfFormerCredentials(t *testing.T) {
 		require.Empty(t, node.Outdated(), "it did not dial")
 		distrusted := node.Distrusted()
 		require.Len(t, distrusted, 1)
-		require.NoError(t, distrusted[0].Close("of a former authority"))
+		require.NoError(t, distrusted[0].Close("of a former CA"))
 		select {
 		case <-first.Context().Done():
-			require.ErrorContains(t, context.Cause(first.Context()), "of a former authority")
+			require.ErrorContains(t, context.Cause(first.Context()), "of a former CA")
 		case <-limited(t).Done():
 			t.Fatal("not closed")
 		}
 		require.Eventually(t, func() bool { return len(node.Clients()) == 1 }, patience, time.Millisecond)
 		client.now.Store(fresh.Client(t, "alice"))
-		require.Len(t, client.Distrusted(), 1, "the node had a certificate of the old authority when the second connection began")
+		require.Len(t, client.Distrusted(), 1, "the node had a certificate of the old CA when the second connection began")
 	})
 }
 
-func TestGatewayConnsEndWithTheirAuthority(t *testing.T) {
+func TestGatewayConnsEndWithTheirCA(t *testing.T) {
 	old := certstest.New(t)
 	node, visitors := newParty(t, transport.TCP, old.Node(t, "n1")), make(chan *authn.GatewayConn, 1)
 	node.SetGateway(func(v *authn.GatewayConn) { visitors <- v })
@@ -94,7 +94,7 @@ func TestGatewayConnsEndWithTheirAuthority(t *testing.T) {
 	require.NoError(t, err)
 	context.AfterFunc(limited(t), func() { _ = conn.Close() })
 	(<-visitors).MarkAuthenticated()
-	require.Equal(t, map[string]int{certs.AuthorityID(old.Certificate()): 1}, node.Clients())
+	require.Equal(t, map[string]int{certs.CAID(old.Certificate()): 1}, node.Clients())
 
 	node.now.Store(certstest.New(t).Node(t, "n1"))
 	require.Empty(t, node.Distrusted())
@@ -114,18 +114,18 @@ func TestOtherNodesAreNoClients(t *testing.T) {
 			_, err = listener.Accept(limited(t))
 			require.NoError(t, err)
 		}
-		require.Equal(t, map[string]int{certs.AuthorityID(own.Certificate()): 1}, node.Clients())
+		require.Equal(t, map[string]int{certs.CAID(own.Certificate()): 1}, node.Clients())
 	})
 }
 
 // Clients whose certificates expire cannot tell an operator, because nobody looks at the machines where jobs run.
 func TestExpiringCertificatesAreLogged(t *testing.T) {
 	eachTransport(t, func(t *testing.T, via transport.Name) {
-		a, err := certs.NewAuthority("test", certstest.For(365*24*time.Hour))
+		a, err := certs.NewCA("test", certstest.For(365*24*time.Hour))
 		require.NoError(t, err)
 		pair, err := a.Pair()
 		require.NoError(t, err)
-		long := certstest.Authority{Authority: a, Bundle: pair.Cert}
+		long := certstest.CA{CA: a, Bundle: pair.Cert}
 		node := newParty(t, via, long.Node(t, "n1"))
 		listener := listen(t, node, "127.0.0.1:0")
 		for principal, days := range map[string]time.Duration{"alice": 29, "bob": 31} {
@@ -141,7 +141,7 @@ func TestExpiringCertificatesAreLogged(t *testing.T) {
 	})
 }
 
-// An operator who is about to drop an authority finds the names of those who still need it.
+// An operator who is about to drop a CA finds the names of those who still need it.
 func TestFormerCertificatesAreLogged(t *testing.T) {
 	eachTransport(t, func(t *testing.T, via transport.Name) {
 		old, fresh := certstest.New(t), certstest.New(t)
@@ -153,13 +153,13 @@ func TestFormerCertificatesAreLogged(t *testing.T) {
 		}
 		dial(old.Trusting(fresh).Client(t, "alice"))
 		require.NotContains(t, node.log.String(), "former", "the node has such a certificate itself")
-		node.now.Store(certstest.Authority{Authority: fresh.Authority, Bundle: slices.Concat(old.Bundle, fresh.Bundle)}.Node(t, "n1"))
+		node.now.Store(certstest.CA{CA: fresh.CA, Bundle: slices.Concat(old.Bundle, fresh.Bundle)}.Node(t, "n1"))
 		for range 2 {
 			dial(old.Trusting(fresh).Client(t, "alice"))
 		}
 		dial(old.Trusting(fresh).Client(t, "bob"))
 		dial(fresh.Client(t, "carol"))
-		require.Equal(t, 2, strings.Count(node.log.String(), "former authority: "))
-		require.NotRegexp(t, "former authority.*carol", node.log.String())
+		require.Equal(t, 2, strings.Count(node.log.String(), "former CA: "))
+		require.NotRegexp(t, "former CA.*carol", node.log.String())
 	})
 }

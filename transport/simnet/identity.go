@@ -18,8 +18,8 @@ type Identity struct {
 	Principal string
 	// Node is the node ID, or "" if the host is not a cluster node.
 	Node string
-	// Untrusted means that another authority issued the certificate. This host and the others
-	// refuse each other.
+	// Untrusted means that another CA issued the certificate. This host and the others
+	// reject each other.
 	Untrusted bool
 	// Serial and Issued come from the certificate. They may be zero.
 	Serial string
@@ -32,7 +32,7 @@ func AsNode(id string) Identity { return Identity{Principal: "node/" + id, Node:
 // AsClient returns the identity of a client.
 func AsClient(principal string) Identity { return Identity{Principal: principal} }
 
-// AsUntrusted returns an identity whose certificate another authority issued.
+// AsUntrusted returns an identity whose certificate another CA issued.
 func AsUntrusted(principal string) Identity { return Identity{Principal: principal, Untrusted: true} }
 
 // endpoint is the address of a socket. It also says who the host was when the socket was opened.

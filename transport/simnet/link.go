@@ -108,14 +108,14 @@ func (w *link) launch(p *segment, now time.Duration) {
 		takes += time.Duration(w.net.deps.Rand.Int64N(int64(q.Jitter) + 1))
 	}
 	if q.NeedsRand() {
-		takes += w.drawFaults(p)
+		takes += w.generateFaults(p)
 	}
 	w.net.agenda.Add(now+takes, p)
 }
 
-// drawFaults draws the random events of each packet of a segment, and returns the delay that they
+// generateFaults draws the random events of each packet of a segment, and returns the delay that they
 // cause.
-func (w *link) drawFaults(p *segment) time.Duration {
+func (w *link) generateFaults(p *segment) time.Duration {
 	q, rand := &w.quality, w.net.deps.Rand
 	happens := func(chance float64) bool { return chance > 0 && rand.Float64() < chance }
 	var delay time.Duration

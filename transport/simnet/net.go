@@ -25,7 +25,7 @@ type Net struct {
 	allLinks  []*link
 	sockets   []*socket // those that have not ended, the oldest first
 	lastConn  uint64
-	agenda    *eventqueue.Agenda[*segment]
+	agenda    *eventqueue.Queue[*segment]
 	spare     []*segment // for reuse
 	tally     Tally
 }

@@ -15,8 +15,8 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// drawQuality draws a way with every kind of fault that still delivers everything in the end.
-func drawQuality(t *rapid.T) simnet.Quality {
+// generateQuality draws a way with every kind of fault that still delivers everything in the end.
+func generateQuality(t *rapid.T) simnet.Quality {
 	return simnet.Quality{
 		Latency:   time.Duration(rapid.IntRange(0, 20).Draw(t, "latency ms")) * time.Millisecond,
 		Jitter:    time.Duration(rapid.IntRange(0, 20).Draw(t, "jitter ms")) * time.Millisecond,
@@ -39,7 +39,7 @@ type step struct {
 
 const scriptStreams = 6
 
-func drawScript(t *rapid.T) []step {
+func generateScript(t *rapid.T) []step {
 	script := make([]step, rapid.IntRange(1, 40).Draw(t, "steps"))
 	for i := range script {
 		s := &script[i]
@@ -53,7 +53,7 @@ func drawScript(t *rapid.T) []step {
 		case "wait", "pause":
 			s.amount = rapid.IntRange(1, 500).Draw(t, "ms")
 		case "link":
-			s.there, s.back = drawQuality(t), drawQuality(t)
+			s.there, s.back = generateQuality(t), generateQuality(t)
 		}
 	}
 	return script
@@ -63,7 +63,7 @@ func drawScript(t *rapid.T) []step {
 // the connection, all data is read in the end.
 func TestProp_StreamsKeepTheirOrder(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		seed, script := rapid.Uint64().Draw(rt, "seed"), drawScript(rt)
+		seed, script := rapid.Uint64().Draw(rt, "seed"), generateScript(rt)
 		var tapes []tape
 		inVirtualTime(t, seed, func(_ *testing.T, w *pairOf) {
 			tapes = w.play(script)

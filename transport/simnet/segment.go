@@ -37,7 +37,7 @@ const (
 	segmentData
 	// segmentFin follows the last data.
 	segmentFin
-	// segmentReset ends or refuses a connection. It waits for no other segment, and is never sent again.
+	// segmentReset ends or rejects a connection. It waits for no other segment, and is never sent again.
 	segmentReset
 )
 

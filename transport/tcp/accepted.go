@@ -70,9 +70,9 @@ func (a *accepted) keep(s *socket, isNode bool) {
 		s.known = true
 		a.known.Add(s.host, 1)
 	}
-	refused := !fits && !s.known
+	rejected := !fits && !s.known
 	a.mu.Unlock()
-	if !refused {
+	if !rejected {
 		return
 	}
 	_ = s.Close()

@@ -35,7 +35,7 @@ func TestFloodsOfUselessFramesEndTheConnection(t *testing.T) {
 func TestPingsPayForTheirAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWire(t)
-		w.say(slices.Repeat([]header{{kind: kindPing}}, (freeOverhead+maxOverhead)/answerOverhead+1)...)
+		w.say(slices.Repeat([]header{{kind: kindPing}}, (freeOverhead+maxOverhead)/responseOverhead+1)...)
 		require.ErrorIs(t, context.Cause(w.ctx), errFlood)
 	})
 }
@@ -58,7 +58,7 @@ func TestOverheadIsOfOnePrincipalAndOneStep(t *testing.T) {
 		w := newWire(t)
 		for range 2 {
 			w.network.allowOverhead("bob", maxOverhead)
-			w.say(slices.Repeat([]header{{kind: kindPing}}, maxOverhead/answerOverhead)...)
+			w.say(slices.Repeat([]header{{kind: kindPing}}, maxOverhead/responseOverhead)...)
 			w.network.deps.Clock.Sleep(w.network.cfg.step())
 			synctest.Wait()
 		}
@@ -87,9 +87,9 @@ func (patient) Server(_ context.Context, socket net.Conn) (Secured, error) {
 
 func TestNoHostTakesAllSockets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg, clock, refused := DefaultConfig(), clockwork.NewRealClock(), 0
+		cfg, clock, rejected := DefaultConfig(), clockwork.NewRealClock(), 0
 		cfg.MaxSockets = 16
-		n, err := New(cfg, Deps{Clock: clock, Security: patient{}, Full: func() { refused++ }})
+		n, err := New(cfg, Deps{Clock: clock, Security: patient{}, Full: func() { rejected++ }})
 		require.NoError(t, err)
 		l := &listener{network: n, ctx: t.Context()}
 		var all []net.Conn
@@ -119,7 +119,7 @@ func TestNoHostTakesAllSockets(t *testing.T) {
 		}
 		silent()
 		require.Equal(t, []int{7, 3, 2, 1, 0}, []int{kept(1, false), kept(2, false), kept(3, false), kept(4, false), kept(5, false)})
-		require.Equal(t, len(all)-open(all), refused)
+		require.Equal(t, len(all)-open(all), rejected)
 		require.Equal(t, 1, kept(6, true), "there is room for a node")
 		silent()
 		require.Equal(t, cfg.MaxSockets, open(all))

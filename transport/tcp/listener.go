@@ -110,10 +110,10 @@ func arriving(ctx context.Context, from net.Listener, clock clockwork.Clock) ite
 // admit authenticates and greets a peer. Security bounds how many do this at once.
 func (l *listener) admit(s *socket) {
 	n := l.network
-	ctx, cancel := clocks.WithTimeout(l.ctx, n.deps.Clock, n.cfg.HandshakeTimeout, authn.ErrNoAnswer)
+	ctx, cancel := clocks.WithTimeout(l.ctx, n.deps.Clock, n.cfg.HandshakeTimeout, authn.ErrNoResponse)
 	defer cancel()
 	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
-	if s.readProxyHeader(n.cfg.Proxies, n.deps.Refused) != nil {
+	if s.readProxyHeader(n.cfg.Proxies, n.deps.Rejected) != nil {
 		return
 	}
 	secured, err := n.deps.Security.Server(ctx, s)

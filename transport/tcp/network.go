@@ -29,7 +29,7 @@ type Sockets interface {
 }
 
 // Security authenticates the peer of a new socket. TLS returns the implementation for production. The Network closes the socket
-// when ctx ends during a call. An error that wraps neither transport.ErrRefused nor transport.ErrBusy means an unreachable peer.
+// when ctx ends during a call. An error that wraps neither transport.ErrRejected nor transport.ErrBusy means an unreachable peer.
 type Security interface {
 	Client(ctx context.Context, socket net.Conn) (Secured, error)
 	Server(ctx context.Context, socket net.Conn) (Secured, error)
@@ -53,10 +53,10 @@ type Deps struct {
 	Clock clockwork.Clock
 	// Resolver finds the addresses of names. Every Dial asks it. If it is nil, Sockets gets each address as it is.
 	Resolver happyeyeballs.Resolver
-	// Full, if not nil, is called when a socket is refused or evicted because of Config.MaxSockets. It must return quickly.
+	// Full, if not nil, is called when a socket is rejected or evicted because of Config.MaxSockets. It must return quickly.
 	Full func()
-	// Refused, if not nil, is told of a proxy that has sent no valid header. It must return quickly.
-	Refused func(remote net.Addr, why error)
+	// Rejected, if not nil, is told of a proxy that has sent no valid header. It must return quickly.
+	Rejected func(remote net.Addr, why error)
 }
 
 // Network implements transport.Network. The caller must close it.
@@ -92,13 +92,14 @@ func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, err
 	if n.deps.Resolver == nil {
 		return n.dialOne(ctx, address, address)
 	}
-	return happyeyeballs.Dial(ctx, n.deps.Resolver, address, func(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
-		return n.dialOne(ctx, to.String(), label)
-	})
+	return happyeyeballs.Dial(ctx, n.deps.Resolver, address,
+		func(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
+			return n.dialOne(ctx, to.String(), label)
+		})
 }
 
 func (n *Network) dialOne(ctx context.Context, to, label string) (transport.Conn, error) {
-	limited, cancel := clocks.WithTimeout(ctx, n.deps.Clock, n.cfg.HandshakeTimeout, authn.ErrNoAnswer)
+	limited, cancel := clocks.WithTimeout(ctx, n.deps.Clock, n.cfg.HandshakeTimeout, authn.ErrNoResponse)
 	defer cancel()
 	c, err := n.connect(limited, to)
 	switch {
@@ -107,7 +108,7 @@ func (n *Network) dialOne(ctx context.Context, to, label string) (transport.Conn
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("transport: dial %s: %w", label, context.Cause(ctx))
 	case limited.Err() != nil:
-		err = authn.ErrNoAnswer
+		err = authn.ErrNoResponse
 	case errors.Is(err, errNetworkClosed), errors.Is(err, transport.ErrAddress):
 		return nil, err
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):

@@ -9,11 +9,11 @@ import (
 
 const (
 	// freeOverhead is the overhead that each connection of a client may cause in a step. It is enough for its pings.
-	freeOverhead = 4 * answerOverhead
+	freeOverhead = 4 * responseOverhead
 	// maxOverhead is how much more all connections of one principal may cause in a step. That takes a node some milliseconds.
 	maxOverhead = 64 << 10
-	// answerOverhead is the overhead of a frame whose answer costs a system call. Other frames count 1.
-	answerOverhead = 16
+	// responseOverhead is the overhead of a frame whose response costs a system call. Other frames count 1.
+	responseOverhead = 16
 	// bytesPerOverhead is how many discarded bytes count as much as a frame.
 	bytesPerOverhead = 256
 )
@@ -64,7 +64,7 @@ func (c *conn) chargeOverhead(h header) bool {
 func (c *conn) overheadOf(h header) int {
 	switch s := c.streams[h.stream]; {
 	case h.kind == kindPing:
-		return answerOverhead
+		return responseOverhead
 	case h.kind == kindData && s == nil:
 		return 1 + int(h.value)/bytesPerOverhead
 	case h.kind == kindOpen && c.err == nil, h.kind == kindData && h.value > 0: // these need credit

@@ -18,7 +18,7 @@ import (
 // beginsTLS is the first byte that a client of TLS sends (RFC 8446, section 5.1).
 const beginsTLS = 22
 
-// The reasons that PortDeps.Refusal gets.
+// The reasons that PortDeps.Rejection gets.
 var (
 	// ErrPlain says that a peer does not use TLS although it must.
 	ErrPlain = errors.New("this port requires TLS")
@@ -49,8 +49,8 @@ type PortDeps struct {
 	Clock clockwork.Clock
 	// Serve takes each connection over, and must close it.
 	Serve func(*authn.GatewayConn)
-	// Refusal returns what the port sends to a peer without TLS that it refuses.
-	Refusal func(why error) string
+	// Rejection returns what the port sends to a peer without TLS that it rejects.
+	Rejection func(why error) string
 	// Full is as in Deps.
 	Full func()
 }
@@ -87,14 +87,14 @@ func (p *port) admit(ctx context.Context, s *socket) {
 	switch v := p.Auth.AcceptPlain(blocking{s}); {
 	case v == nil:
 	case !p.inside(s):
-		p.refuse(v, s, ErrOutside)
+		p.reject(v, s, ErrOutside)
 	case p.Plain:
 		if p.Anonymous {
 			v.MarkAuthenticated()
 		}
 		p.Serve(v)
 	default:
-		p.refuse(v, s, ErrPlain)
+		p.reject(v, s, ErrPlain)
 	}
 }
 
@@ -114,18 +114,18 @@ func (p *port) firstByte(s *socket) (byte, error) {
 
 func (p *port) inside(s *socket) bool { return len(p.From) == 0 || within(p.From, s.RemoteAddr()) }
 
-// refuse reads on until the peer closes, or the GatewayConn's time is up. Unread bytes would cause a reset, which discards the answer.
-func (p *port) refuse(v *authn.GatewayConn, s *socket, why error) {
+// reject reads on until the peer closes, or the GatewayConn's time is up. Unread bytes would cause a reset, which discards the response.
+func (p *port) reject(v *authn.GatewayConn, s *socket, why error) {
 	defer v.Close()
 	v.Report(why)
-	_, _ = io.WriteString(v, p.Refusal(why))
+	_, _ = io.WriteString(v, p.Rejection(why))
 	s.closeWrite()
 	_, _ = io.CopyN(io.Discard, v, maxHandshake)
 }
 
 // handshake passes the connection to Serve if TLS succeeds.
 func (p *port) handshake(ctx context.Context, socket net.Conn) error {
-	ctx, cancel := clocks.WithTimeout(ctx, p.Clock, p.HandshakeTimeout, authn.ErrNoAnswer)
+	ctx, cancel := clocks.WithTimeout(ctx, p.Clock, p.HandshakeTimeout, authn.ErrNoResponse)
 	defer cancel()
 	incoming, err := arrive(ctx, p.Auth, socket)
 	if err != nil {

@@ -47,7 +47,7 @@ func echoPort(t *testing.T, cfg tcp.PortConfig) (pipes, *tls.Config) {
 	t.Cleanup(func() { listener.Close() })
 	cfg.MaxSockets, cfg.HandshakeTimeout = 2, time.Second
 	go tcp.ServePort(listener, cfg, tcp.PortDeps{
-		Auth: authn.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(), Refusal: error.Error,
+		Auth: authn.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(), Rejection: error.Error,
 		Serve: func(v *authn.GatewayConn) {
 			defer v.Close()
 			peer, _ := v.CertificatePeer()
@@ -102,8 +102,8 @@ func TestPortAdmits(t *testing.T) {
 				clock.Sleep(c.silent)
 				_, _ = io.WriteString(conn, "*")
 				clock.Sleep(c.deaf)
-				answer, _ := io.ReadAll(conn)
-				require.Equal(t, c.want, string(answer))
+				response, _ := io.ReadAll(conn)
+				require.Equal(t, c.want, string(response))
 			})
 		})
 	}
@@ -125,7 +125,7 @@ func TestPortBoundsItsSockets(t *testing.T) {
 	})
 }
 
-func TestPortClosesRefusedConnections(t *testing.T) {
+func TestPortClosesRejectedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener, _ := echoPort(t, tcp.PortConfig{})
 		near := listener.dial()
@@ -137,7 +137,7 @@ func TestPortClosesRefusedConnections(t *testing.T) {
 }
 
 // TLS reports the certificate of a peer even if the peer then fails to prove that it has the key.
-func TestPortRefusesACertificateWithoutItsKey(t *testing.T) {
+func TestPortRejectsACertificateWithoutItsKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		home, listener := certstest.New(t), make(pipes)
 		defer listener.Close()
@@ -179,8 +179,8 @@ func TestOnlyTrustedProxiesNameTheirClients(t *testing.T) {
 				listener, _ := echoPort(t, tcp.PortConfig{Plain: true, From: networks("192.0.2.0/24"), Proxies: proxies})
 				conn := listener.dial()
 				go func() { _, _ = io.WriteString(conn, c.header+"*") }()
-				answer, _ := io.ReadAll(conn)
-				require.Equal(t, c.want, string(answer))
+				response, _ := io.ReadAll(conn)
+				require.Equal(t, c.want, string(response))
 			})
 		})
 	}

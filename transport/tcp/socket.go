@@ -67,7 +67,7 @@ func (s *socket) RemoteAddr() net.Addr {
 	return s.Conn.RemoteAddr()
 }
 
-// Keep implements secure.Keeper.
+// Keep implements authn.Keeper.
 func (s *socket) Keep() { s.table.keep(s, false /* isNode */) }
 
 // Write fails only if too much waits. It leaves the errors of the network to Read, which first gets the peer's reason for closing.

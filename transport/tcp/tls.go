@@ -34,7 +34,7 @@ var overloadedRecord = []byte{21, 3, 3, 0, 2, 2, byte(alertOverloaded)}
 // TLS returns the Security of mutual TLS 1.3.
 //
 // A client completes such a handshake before the server has checked the client's certificate. So the server follows the
-// handshake with its verdict, and the client waits for it. Otherwise a refusal would look like a lost connection.
+// handshake with its verdict, and the client waits for it. Otherwise a rejection would look like a lost connection.
 func TLS(auth *authn.Authenticator) Security { return mutualTLS{auth, new(atomic.Pointer[serving])} }
 
 type mutualTLS struct {
@@ -116,7 +116,7 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 	}
 	peer, err := m.auth.Admit(incoming, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
 	if err != nil {
-		code, reason := authn.Refusal(err)
+		code, reason := authn.Rejection(err)
 		_, _ = conn.Write(append([]byte{byte(code)}, reason...))
 		return Secured{}, err
 	}
@@ -160,7 +160,7 @@ func fullRecords(cfg *tls.Config) *tls.Config {
 	return cfg
 }
 
-// handshake fails for a peer that negotiates no protocol. TLS itself refuses only a peer that asks for another one.
+// handshake fails for a peer that negotiates no protocol. TLS itself rejects only a peer that asks for another one.
 func handshake(conn *tls.Conn) error {
 	if err := conn.Handshake(); err != nil {
 		return err

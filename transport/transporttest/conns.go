@@ -40,7 +40,7 @@ func testDialBadAddress(t *testing.T, p *pair) {
 
 func testDialByUntrusted(t *testing.T, p *pair) {
 	err := p.dialErr(t, p.Untrusted, p.listener.Addr())
-	require.ErrorIs(t, err, transport.ErrRefused)
+	require.ErrorIs(t, err, transport.ErrRejected)
 	require.ErrorContains(t, err, "certificate")
 
 	client, server := p.dial(t) // the next one accepted is not the untrusted one
@@ -53,7 +53,7 @@ func testDialToUntrusted(t *testing.T, p *pair) {
 	require.NoError(t, err)
 	defer listener.Close()
 	err = p.dialErr(t, p.Client, listener.Addr())
-	require.ErrorIs(t, err, transport.ErrRefused)
+	require.ErrorIs(t, err, transport.ErrRejected)
 	require.ErrorContains(t, err, "certificate")
 }
 

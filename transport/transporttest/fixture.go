@@ -21,7 +21,7 @@ const (
 // Fixture is a network with three identities. Every test gets a new one.
 type Fixture struct {
 	// Server belongs to node ServerNode, and Client to ClientPrincipal. They trust each other.
-	// Untrusted has a certificate of another authority.
+	// Untrusted has a certificate of another CA.
 	Server, Client, Untrusted transport.Network
 	// ServerAddress and UntrustedAddress are free addresses for listeners.
 	ServerAddress, UntrustedAddress string

@@ -369,9 +369,9 @@ func testStreamLimit(t *testing.T, p *pair) {
 		clients, servers = append(clients, client), append(servers, server)
 	}
 	short, cancel := context.WithCancel(p.ctx)
-	refused := begin(func() (any, error) { return p.client.OpenStream(short, transport.PurposeOps) })
+	rejected := begin(func() (any, error) { return p.client.OpenStream(short, transport.PurposeOps) })
 	cancel()
-	require.ErrorIs(t, <-refused, context.Canceled)
+	require.ErrorIs(t, <-rejected, context.Canceled)
 
 	opened := begin(func() (any, error) { return p.client.OpenStream(p.ctx, transport.PurposeOps) })
 	require.NoError(t, clients[0].CloseWrite())

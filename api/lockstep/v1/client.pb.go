@@ -285,7 +285,7 @@ const (
 	WatchEnded_REASON_TOO_SLOW WatchEnded_Reason = 2
 	WatchEnded_REASON_STOPPED  WatchEnded_Reason = 3
 	WatchEnded_REASON_INVALID  WatchEnded_Reason = 4
-	// The client's principal has no right to read anything below the prefix any more.
+	// The client's principal has no permission to read anything below the prefix any more.
 	WatchEnded_REASON_FORBIDDEN WatchEnded_Reason = 5
 	// The client's principal has as many watches at this node as its quota allows.
 	WatchEnded_REASON_QUOTA WatchEnded_Reason = 6
@@ -349,11 +349,11 @@ type LockSearch_Order int32
 const (
 	// By path.
 	LockSearch_ORDER_UNSPECIFIED LockSearch_Order = 0
-	// Most waiters first, then most refused attempts, then by age.
+	// Most waiters first, then most rejected attempts, then by age.
 	LockSearch_ORDER_WAITERS LockSearch_Order = 1
 	// The lock with the oldest grant first.
 	LockSearch_ORDER_AGE LockSearch_Order = 2
-	// The lock with the oldest waiter first. Callers that poll count from Attempts.refused_since_ns.
+	// The lock with the oldest waiter first. Callers that poll count from Attempts.rejected_since_ns.
 	LockSearch_ORDER_WAIT LockSearch_Order = 3
 )
 
@@ -1076,7 +1076,7 @@ type Welcome struct {
 	Leader *Member `protobuf:"bytes,5,opt,name=leader,proto3" json:"leader,omitempty"`
 	// All nodes of the cluster, so that a client can find them through any one of them.
 	Members []*Member `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
-	// Set if the stream is refused.
+	// Set if the stream is rejected.
 	Problem *Problem `protobuf:"bytes,7,opt,name=problem,proto3" json:"problem,omitempty"`
 	// The cluster's ID, which differs between clusters of the same name. Empty while the node does
 	// not belong to a cluster.
@@ -1253,7 +1253,7 @@ type ClientFrame struct {
 	//	*ClientFrame_Spread
 	//	*ClientFrame_Drain
 	//	*ClientFrame_CopyValues
-	//	*ClientFrame_GiveRange
+	//	*ClientFrame_TransferRange
 	Body          isClientFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1706,10 +1706,10 @@ func (x *ClientFrame) GetCopyValues() *CopyValues {
 	return nil
 }
 
-func (x *ClientFrame) GetGiveRange() *GiveRange {
+func (x *ClientFrame) GetTransferRange() *TransferRange {
 	if x != nil {
-		if x, ok := x.Body.(*ClientFrame_GiveRange); ok {
-			return x.GiveRange
+		if x, ok := x.Body.(*ClientFrame_TransferRange); ok {
+			return x.TransferRange
 		}
 	}
 	return nil
@@ -1895,8 +1895,8 @@ type ClientFrame_CopyValues struct {
 	CopyValues *CopyValues `protobuf:"bytes,137,opt,name=copy_values,json=copyValues,proto3,oneof"`
 }
 
-type ClientFrame_GiveRange struct {
-	GiveRange *GiveRange `protobuf:"bytes,138,opt,name=give_range,json=giveRange,proto3,oneof"`
+type ClientFrame_TransferRange struct {
+	TransferRange *TransferRange `protobuf:"bytes,138,opt,name=transfer_range,json=transferRange,proto3,oneof"`
 }
 
 func (*ClientFrame_OpenSession) isClientFrame_Body() {}
@@ -1987,7 +1987,7 @@ func (*ClientFrame_Drain) isClientFrame_Body() {}
 
 func (*ClientFrame_CopyValues) isClientFrame_Body() {}
 
-func (*ClientFrame_GiveRange) isClientFrame_Body() {}
+func (*ClientFrame_TransferRange) isClientFrame_Body() {}
 
 // NodeFrame is the response to the request with the same id, or a part of the sequence of a session,
 // or both.
@@ -2007,7 +2007,7 @@ type NodeFrame struct {
 	// Types that are valid to be assigned to Body:
 	//
 	//	*NodeFrame_Problem
-	//	*NodeFrame_Refusal
+	//	*NodeFrame_Rejection
 	//	*NodeFrame_SessionOpened
 	//	*NodeFrame_SessionBound
 	//	*NodeFrame_Done
@@ -2112,10 +2112,10 @@ func (x *NodeFrame) GetProblem() *Problem {
 	return nil
 }
 
-func (x *NodeFrame) GetRefusal() *Refusal {
+func (x *NodeFrame) GetRejection() *Rejection {
 	if x != nil {
-		if x, ok := x.Body.(*NodeFrame_Refusal); ok {
-			return x.Refusal
+		if x, ok := x.Body.(*NodeFrame_Rejection); ok {
+			return x.Rejection
 		}
 	}
 	return nil
@@ -2418,9 +2418,9 @@ type NodeFrame_Problem struct {
 	Problem *Problem `protobuf:"bytes,2,opt,name=problem,proto3,oneof"`
 }
 
-type NodeFrame_Refusal struct {
+type NodeFrame_Rejection struct {
 	// The log decided the request, and the request had no effect.
-	Refusal *Refusal `protobuf:"bytes,3,opt,name=refusal,proto3,oneof"`
+	Rejection *Rejection `protobuf:"bytes,3,opt,name=rejection,proto3,oneof"`
 }
 
 type NodeFrame_SessionOpened struct {
@@ -2554,7 +2554,7 @@ type NodeFrame_Drained struct {
 
 func (*NodeFrame_Problem) isNodeFrame_Body() {}
 
-func (*NodeFrame_Refusal) isNodeFrame_Body() {}
+func (*NodeFrame_Rejection) isNodeFrame_Body() {}
 
 func (*NodeFrame_SessionOpened) isNodeFrame_Body() {}
 
@@ -2627,7 +2627,7 @@ type RequestHeader struct {
 	// The sequence number. It starts at 1 and increases with every request that changes state.
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// The client has received all responses up to this sequence number. The service forgets them, and
-	// refuses these sequence numbers from now on.
+	// rejects these sequence numbers from now on.
 	AcknowledgedThrough uint64 `protobuf:"varint,4,opt,name=acknowledged_through,json=acknowledgedThrough,proto3" json:"acknowledged_through,omitempty"`
 	// The client has processed all events of the session up to this position. The service forgets the
 	// outcomes of waits that ended at or before it.
@@ -3487,7 +3487,7 @@ type Convert struct {
 	Path   string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	Token  uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	Mode   Mode                   `protobuf:"varint,5,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
-	// As in Acquire. A conversion to fewer rights never waits.
+	// As in Acquire. A conversion to fewer permissions never waits.
 	WaitNs        int64 `protobuf:"varint,6,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4117,7 +4117,7 @@ type KeyChange struct {
 	HoldNs int64 `protobuf:"varint,7,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
 	// With PUT and DELETE: the caller has not made sure that the current key is its own. The grant then ends as broken.
 	Forced bool `protobuf:"varint,8,opt,name=forced,proto3" json:"forced,omitempty"`
-	// The caller wants the key only if it is free. If it is taken, the leader counts a refusal in Attempts.
+	// The caller wants the key only if it is free. If it is taken, the leader counts a rejection in Attempts.
 	Attempt       bool `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4591,15 +4591,15 @@ type SetValue struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Path   string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// Token of the exclusive grant that fences the write. The write is refused once that grant has
-	// ended. With 0 the write is not fenced, and is refused while the lock is held or closed.
+	// Token of the exclusive grant that fences the write. The write is rejected once that grant has
+	// ended. With 0 the write is not fenced, and is rejected while the lock is held or closed.
 	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	// At most 4,096 bytes. An empty value clears the current one.
 	Data []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
 	// Write only if the value has this version. With 0, write only if the lock has no value.
 	IfVersion *uint64 `protobuf:"varint,5,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
 	// Clear the value when the grant ends for any reason.
-	GoesWithGrant bool `protobuf:"varint,6,opt,name=goes_with_grant,json=goesWithGrant,proto3" json:"goes_with_grant,omitempty"`
+	Ephemeral     bool `protobuf:"varint,6,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4669,9 +4669,9 @@ func (x *SetValue) GetIfVersion() uint64 {
 	return 0
 }
 
-func (x *SetValue) GetGoesWithGrant() bool {
+func (x *SetValue) GetEphemeral() bool {
 	if x != nil {
-		return x.GoesWithGrant
+		return x.Ephemeral
 	}
 	return false
 }
@@ -5105,7 +5105,7 @@ type SessionState struct {
 	Ended    []*WaitOutcome `protobuf:"bytes,4,rep,name=ended,proto3" json:"ended,omitempty"`
 	Position *Position      `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
 	// The responses that the session has not acknowledged with acknowledged_through, by sequence number.
-	Answers       []*NodeFrame `protobuf:"bytes,6,rep,name=answers,proto3" json:"answers,omitempty"`
+	Responses     []*NodeFrame `protobuf:"bytes,6,rep,name=responses,proto3" json:"responses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5175,9 +5175,9 @@ func (x *SessionState) GetPosition() *Position {
 	return nil
 }
 
-func (x *SessionState) GetAnswers() []*NodeFrame {
+func (x *SessionState) GetResponses() []*NodeFrame {
 	if x != nil {
-		return x.Answers
+		return x.Responses
 	}
 	return nil
 }
@@ -6386,8 +6386,8 @@ type ReadInfo struct {
 	Clocks []*ClockMark `protobuf:"bytes,5,rep,name=clocks,proto3" json:"clocks,omitempty"`
 	// Log time of the read.
 	NowNs uint64 `protobuf:"varint,6,opt,name=now_ns,json=nowNs,proto3" json:"now_ns,omitempty"`
-	// Set in a federation, unless the read has a path other than "/" and the cluster serves all of it. The answer then lacks what other
-	// clusters have. The table is that of the same state as the answer.
+	// Set in a federation, unless the read has a path other than "/" and the cluster serves all of it. The response then lacks what other
+	// clusters have. The table is that of the same state as the response.
 	Routes        *RouteTable `protobuf:"bytes,7,opt,name=routes,proto3" json:"routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8048,7 +8048,7 @@ func (x *Description) GetAdvice() []*Advice {
 type Advice struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Command       string                 `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
-	Does          string                 `protobuf:"bytes,2,opt,name=does,proto3" json:"does,omitempty"`
+	Effect        string                 `protobuf:"bytes,2,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8090,9 +8090,9 @@ func (x *Advice) GetCommand() string {
 	return ""
 }
 
-func (x *Advice) GetDoes() string {
+func (x *Advice) GetEffect() string {
 	if x != nil {
-		return x.Does
+		return x.Effect
 	}
 	return ""
 }
@@ -8100,7 +8100,7 @@ func (x *Advice) GetDoes() string {
 type ExplainedWaiter struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Waiter   *Waiter                `protobuf:"bytes,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
-	InTheWay []*InTheWay            `protobuf:"bytes,2,rep,name=in_the_way,json=inTheWay,proto3" json:"in_the_way,omitempty"`
+	Blockers []*Blockers            `protobuf:"bytes,2,rep,name=blockers,proto3" json:"blockers,omitempty"`
 	// More holders, delays or waiters block the request than are listed.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// There are further blockers that the client's principal may not read.
@@ -8146,9 +8146,9 @@ func (x *ExplainedWaiter) GetWaiter() *Waiter {
 	return nil
 }
 
-func (x *ExplainedWaiter) GetInTheWay() []*InTheWay {
+func (x *ExplainedWaiter) GetBlockers() []*Blockers {
 	if x != nil {
-		return x.InTheWay
+		return x.Blockers
 	}
 	return nil
 }
@@ -8167,8 +8167,8 @@ func (x *ExplainedWaiter) GetHidden() bool {
 	return false
 }
 
-// InTheWay is one reason why a request waits: a holder, a lock delay, or a waiter ahead of it.
-type InTheWay struct {
+// Blockers is one reason why a request waits: a holder, a lock delay, or a waiter ahead of it.
+type Blockers struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The lock at which the request is blocked.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -8187,20 +8187,20 @@ type InTheWay struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *InTheWay) Reset() {
-	*x = InTheWay{}
+func (x *Blockers) Reset() {
+	*x = Blockers{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *InTheWay) String() string {
+func (x *Blockers) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*InTheWay) ProtoMessage() {}
+func (*Blockers) ProtoMessage() {}
 
-func (x *InTheWay) ProtoReflect() protoreflect.Message {
+func (x *Blockers) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -8212,54 +8212,54 @@ func (x *InTheWay) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use InTheWay.ProtoReflect.Descriptor instead.
-func (*InTheWay) Descriptor() ([]byte, []int) {
+// Deprecated: Use Blockers.ProtoReflect.Descriptor instead.
+func (*Blockers) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
-func (x *InTheWay) GetPath() string {
+func (x *Blockers) GetPath() string {
 	if x != nil {
 		return x.Path
 	}
 	return ""
 }
 
-func (x *InTheWay) GetMode() Mode {
+func (x *Blockers) GetMode() Mode {
 	if x != nil {
 		return x.Mode
 	}
 	return Mode_MODE_UNSPECIFIED
 }
 
-func (x *InTheWay) GetHolder() *Grant {
+func (x *Blockers) GetHolder() *Grant {
 	if x != nil {
 		return x.Holder
 	}
 	return nil
 }
 
-func (x *InTheWay) GetWaitsFor() string {
+func (x *Blockers) GetWaitsFor() string {
 	if x != nil {
 		return x.WaitsFor
 	}
 	return ""
 }
 
-func (x *InTheWay) GetLockDelay() *LockDelay {
+func (x *Blockers) GetLockDelay() *LockDelay {
 	if x != nil {
 		return x.LockDelay
 	}
 	return nil
 }
 
-func (x *InTheWay) GetAhead() *Waiter {
+func (x *Blockers) GetAhead() *Waiter {
 	if x != nil {
 		return x.Ahead
 	}
 	return nil
 }
 
-func (x *InTheWay) GetNested() bool {
+func (x *Blockers) GetNested() bool {
 	if x != nil {
 		return x.Nested
 	}
@@ -8784,14 +8784,14 @@ func (x *Leftover) GetPrincipal() string {
 	return ""
 }
 
-// AccessRule gives rights at a path and everywhere below it.
+// AccessRule gives permissions at a path and everywhere below it.
 type AccessRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A principal. A "*" at the end stands for any further characters.
 	Principal string `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
 	Path      string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	// A set of bits: 1 read, 2 acquire, 4 value, 8 force, 16 admin.
-	Rights        uint32 `protobuf:"varint,3,opt,name=rights,proto3" json:"rights,omitempty"`
+	Permissions   uint32 `protobuf:"varint,3,opt,name=permissions,proto3" json:"permissions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8840,9 +8840,9 @@ func (x *AccessRule) GetPath() string {
 	return ""
 }
 
-func (x *AccessRule) GetRights() uint32 {
+func (x *AccessRule) GetPermissions() uint32 {
 	if x != nil {
-		return x.Rights
+		return x.Permissions
 	}
 	return 0
 }
@@ -9030,7 +9030,7 @@ type Password struct {
 	Expires int64 `protobuf:"varint,5,opt,name=expires,proto3" json:"expires,omitempty"`
 	// The networks from which the password may be used, such as "10.0.0.0/8". Empty means any network.
 	Networks []string `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
-	// The SHA-256 of the text. Only for a new password in SetACL, and in the answer to GetACL.with_hashes.
+	// The SHA-256 of the text. Only for a new password in SetACL, and in the response to GetACL.with_hashes.
 	Hash []byte `protobuf:"bytes,7,opt,name=hash,proto3" json:"hash,omitempty"`
 	// Only in SetACL: removes the password.
 	Revoke        bool `protobuf:"varint,8,opt,name=revoke,proto3" json:"revoke,omitempty"`
@@ -9131,7 +9131,7 @@ type SetACL struct {
 	Acl    *ACL                   `protobuf:"bytes,2,opt,name=acl,proto3" json:"acl,omitempty"`
 	// The version of the list that the client has changed.
 	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
-	// The client accepts that it loses its own rights as an operator, or that rights are no longer
+	// The client accepts that it loses its own permissions as an operator, or that permissions are no longer
 	// checked.
 	AllowLockout bool `protobuf:"varint,4,opt,name=allow_lockout,json=allowLockout,proto3" json:"allow_lockout,omitempty"`
 	// A password to issue (with hash) or to revoke. Otherwise it has only id, expires and networks, and replaces these limits.
@@ -9486,7 +9486,7 @@ func (x *MemberInfo) GetReplaces() string {
 	return ""
 }
 
-// ListHistory searches the audit logs of all nodes. The answer has the latest records first.
+// ListHistory searches the audit logs of all nodes. The response has the latest records first.
 type ListHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Records of this lock and of all locks below it, or "/" for all records.
@@ -9603,7 +9603,7 @@ type HistoryPosition struct {
 	Epoch uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Index uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	N     uint32                 `protobuf:"varint,3,opt,name=n,proto3" json:"n,omitempty"`
-	// Set for what only one node has seen, such as a refused connection. n then counts these records.
+	// Set for what only one node has seen, such as a rejected connection. n then counts these records.
 	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10567,10 +10567,10 @@ type Certificates struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// When the node's own certificate expires, in seconds of Unix time.
 	NotAfterS int64 `protobuf:"varint,1,opt,name=not_after_s,json=notAfterS,proto3" json:"not_after_s,omitempty"`
-	// ID of the authority that issued it.
+	// ID of the CA that issued it.
 	Issuer string `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
-	// The authorities that the node trusts.
-	Authorities []*Authority `protobuf:"bytes,3,rep,name=authorities,proto3" json:"authorities,omitempty"`
+	// The CAs that the node trusts.
+	Cas []*CA `protobuf:"bytes,3,rep,name=cas,proto3" json:"cas,omitempty"`
 	// The serial number of the node's own certificate in hexadecimal digits, and when it was issued, in
 	// seconds of Unix time.
 	Serial        string `protobuf:"bytes,4,opt,name=serial,proto3" json:"serial,omitempty"`
@@ -10623,9 +10623,9 @@ func (x *Certificates) GetIssuer() string {
 	return ""
 }
 
-func (x *Certificates) GetAuthorities() []*Authority {
+func (x *Certificates) GetCas() []*CA {
 	if x != nil {
-		return x.Authorities
+		return x.Cas
 	}
 	return nil
 }
@@ -10644,10 +10644,10 @@ func (x *Certificates) GetIssuedS() int64 {
 	return 0
 }
 
-// Authority is a certificate authority of the cluster.
-type Authority struct {
+// CA is a certificate authority of the cluster.
+type CA struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The beginning of its key's ID. It tells authorities of the same name apart.
+	// The beginning of its key's ID. It tells CAs of the same name apart.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The common name in its certificate.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
@@ -10659,20 +10659,20 @@ type Authority struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Authority) Reset() {
-	*x = Authority{}
+func (x *CA) Reset() {
+	*x = CA{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Authority) String() string {
+func (x *CA) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Authority) ProtoMessage() {}
+func (*CA) ProtoMessage() {}
 
-func (x *Authority) ProtoReflect() protoreflect.Message {
+func (x *CA) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -10684,33 +10684,33 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Authority.ProtoReflect.Descriptor instead.
-func (*Authority) Descriptor() ([]byte, []int) {
+// Deprecated: Use CA.ProtoReflect.Descriptor instead.
+func (*CA) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
-func (x *Authority) GetId() string {
+func (x *CA) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *Authority) GetName() string {
+func (x *CA) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *Authority) GetNotAfterS() int64 {
+func (x *CA) GetNotAfterS() int64 {
 	if x != nil {
 		return x.NotAfterS
 	}
 	return 0
 }
 
-func (x *Authority) GetClients() uint64 {
+func (x *CA) GetClients() uint64 {
 	if x != nil {
 		return x.Clients
 	}
@@ -11020,7 +11020,7 @@ type FollowResponse struct {
 	//
 	//	*FollowResponse_SessionState
 	//	*FollowResponse_SessionEvents
-	//	*FollowResponse_Answer
+	//	*FollowResponse_Response
 	Body          isFollowResponse_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11081,10 +11081,10 @@ func (x *FollowResponse) GetSessionEvents() *SessionEvents {
 	return nil
 }
 
-func (x *FollowResponse) GetAnswer() *NodeFrame {
+func (x *FollowResponse) GetResponse() *NodeFrame {
 	if x != nil {
-		if x, ok := x.Body.(*FollowResponse_Answer); ok {
-			return x.Answer
+		if x, ok := x.Body.(*FollowResponse_Response); ok {
+			return x.Response
 		}
 	}
 	return nil
@@ -11102,16 +11102,16 @@ type FollowResponse_SessionEvents struct {
 	SessionEvents *SessionEvents `protobuf:"bytes,18,opt,name=session_events,json=sessionEvents,proto3,oneof"`
 }
 
-type FollowResponse_Answer struct {
-	// The answer to a request of the session, with its sequence number, at its place among the events.
-	Answer *NodeFrame `protobuf:"bytes,19,opt,name=answer,proto3,oneof"`
+type FollowResponse_Response struct {
+	// The response to a request of the session, with its sequence number, at its place among the events.
+	Response *NodeFrame `protobuf:"bytes,19,opt,name=response,proto3,oneof"`
 }
 
 func (*FollowResponse_SessionState) isFollowResponse_Body() {}
 
 func (*FollowResponse_SessionEvents) isFollowResponse_Body() {}
 
-func (*FollowResponse_Answer) isFollowResponse_Body() {}
+func (*FollowResponse_Response) isFollowResponse_Body() {}
 
 type OpenSessionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12861,27 +12861,27 @@ func (x *CopyValuesResponse) GetDone() *Done {
 	return nil
 }
 
-type GiveRangeResponse struct {
+type TransferRangeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *GiveRangeResponse) Reset() {
-	*x = GiveRangeResponse{}
+func (x *TransferRangeResponse) Reset() {
+	*x = TransferRangeResponse{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *GiveRangeResponse) String() string {
+func (x *TransferRangeResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*GiveRangeResponse) ProtoMessage() {}
+func (*TransferRangeResponse) ProtoMessage() {}
 
-func (x *GiveRangeResponse) ProtoReflect() protoreflect.Message {
+func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -12893,12 +12893,12 @@ func (x *GiveRangeResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use GiveRangeResponse.ProtoReflect.Descriptor instead.
-func (*GiveRangeResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
+func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
-func (x *GiveRangeResponse) GetDone() *Done {
+func (x *TransferRangeResponse) GetDone() *Done {
 	if x != nil {
 		return x.Done
 	}
@@ -13621,7 +13621,7 @@ type CopyValues struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Range  *Range                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
-	// The cluster refuses a lower number than it has seen for a path.
+	// The cluster rejects a lower number than it has seen for a path.
 	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
 	// At most 256, sorted by path.
 	Values        []*CopiedValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
@@ -13687,8 +13687,8 @@ func (x *CopyValues) GetValues() []*CopiedValue {
 	return nil
 }
 
-// GiveRange routes the range of a drain to its target, if the range is idle and its values have this digest.
-type GiveRange struct {
+// TransferRange routes the range of a drain to its target, if the range is idle and its values have this digest.
+type TransferRange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
@@ -13697,20 +13697,20 @@ type GiveRange struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *GiveRange) Reset() {
-	*x = GiveRange{}
+func (x *TransferRange) Reset() {
+	*x = TransferRange{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *GiveRange) String() string {
+func (x *TransferRange) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*GiveRange) ProtoMessage() {}
+func (*TransferRange) ProtoMessage() {}
 
-func (x *GiveRange) ProtoReflect() protoreflect.Message {
+func (x *TransferRange) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -13722,26 +13722,26 @@ func (x *GiveRange) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use GiveRange.ProtoReflect.Descriptor instead.
-func (*GiveRange) Descriptor() ([]byte, []int) {
+// Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
+func (*TransferRange) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
-func (x *GiveRange) GetHeader() *RequestHeader {
+func (x *TransferRange) GetHeader() *RequestHeader {
 	if x != nil {
 		return x.Header
 	}
 	return nil
 }
 
-func (x *GiveRange) GetNumber() uint64 {
+func (x *TransferRange) GetNumber() uint64 {
 	if x != nil {
 		return x.Number
 	}
 	return 0
 }
 
-func (x *GiveRange) GetDigest() uint64 {
+func (x *TransferRange) GetDigest() uint64 {
 	if x != nil {
 		return x.Digest
 	}
@@ -13805,12 +13805,12 @@ type Description_Holder struct {
 	// With its path, which may be above or below the lock.
 	Grant *Grant `protobuf:"bytes,1,opt,name=grant,proto3" json:"grant,omitempty"`
 	// Who holds it, and for how long.
-	Says string `protobuf:"bytes,2,opt,name=says,proto3" json:"says,omitempty"`
+	Summary string `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
 	// Whether the holder is alive, and when the lock is freed if nobody acts.
 	Outlook string `protobuf:"bytes,3,opt,name=outlook,proto3" json:"outlook,omitempty"`
 	// What happens to the holder after a Revoke without and with `now`. Empty if that request would be of no use.
-	IfAsked string `protobuf:"bytes,4,opt,name=if_asked,json=ifAsked,proto3" json:"if_asked,omitempty"`
-	IfTaken string `protobuf:"bytes,5,opt,name=if_taken,json=ifTaken,proto3" json:"if_taken,omitempty"`
+	IfRevoked string `protobuf:"bytes,4,opt,name=if_revoked,json=ifRevoked,proto3" json:"if_revoked,omitempty"`
+	IfForced  string `protobuf:"bytes,5,opt,name=if_forced,json=ifForced,proto3" json:"if_forced,omitempty"`
 	// The principal of the request may revoke the grant.
 	MayRevoke bool `protobuf:"varint,6,opt,name=may_revoke,json=mayRevoke,proto3" json:"may_revoke,omitempty"`
 	// The lock for which the holder waits, itself or in a nested session, or empty.
@@ -13856,9 +13856,9 @@ func (x *Description_Holder) GetGrant() *Grant {
 	return nil
 }
 
-func (x *Description_Holder) GetSays() string {
+func (x *Description_Holder) GetSummary() string {
 	if x != nil {
-		return x.Says
+		return x.Summary
 	}
 	return ""
 }
@@ -13870,16 +13870,16 @@ func (x *Description_Holder) GetOutlook() string {
 	return ""
 }
 
-func (x *Description_Holder) GetIfAsked() string {
+func (x *Description_Holder) GetIfRevoked() string {
 	if x != nil {
-		return x.IfAsked
+		return x.IfRevoked
 	}
 	return ""
 }
 
-func (x *Description_Holder) GetIfTaken() string {
+func (x *Description_Holder) GetIfForced() string {
 	if x != nil {
-		return x.IfTaken
+		return x.IfForced
 	}
 	return ""
 }
@@ -13899,11 +13899,11 @@ func (x *Description_Holder) GetWaitsFor() string {
 }
 
 type Description_Request struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Waiter uint64                 `protobuf:"varint,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
-	Says   string                 `protobuf:"bytes,2,opt,name=says,proto3" json:"says,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Waiter  uint64                 `protobuf:"varint,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
+	Summary string                 `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
 	// Each reason continues the word "because".
-	Because       []string `protobuf:"bytes,3,rep,name=because,proto3" json:"because,omitempty"`
+	Reasons       []string `protobuf:"bytes,3,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13945,16 +13945,16 @@ func (x *Description_Request) GetWaiter() uint64 {
 	return 0
 }
 
-func (x *Description_Request) GetSays() string {
+func (x *Description_Request) GetSummary() string {
 	if x != nil {
-		return x.Says
+		return x.Summary
 	}
 	return ""
 }
 
-func (x *Description_Request) GetBecause() []string {
+func (x *Description_Request) GetReasons() []string {
 	if x != nil {
-		return x.Because
+		return x.Reasons
 	}
 	return nil
 }
@@ -14158,7 +14158,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\rR\x04load\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\x91\x15\n" +
+	"federation\"\x9d\x15\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -14218,16 +14218,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06spread\x18\x87\x01 \x01(\v2\x13.lockstep.v1.SpreadH\x00R\x06spread\x12+\n" +
 	"\x05drain\x18\x88\x01 \x01(\v2\x12.lockstep.v1.DrainH\x00R\x05drain\x12;\n" +
 	"\vcopy_values\x18\x89\x01 \x01(\v2\x17.lockstep.v1.CopyValuesH\x00R\n" +
-	"copyValues\x128\n" +
-	"\n" +
-	"give_range\x18\x8a\x01 \x01(\v2\x16.lockstep.v1.GiveRangeH\x00R\tgiveRangeB\x06\n" +
-	"\x04body\"\xa8\x0f\n" +
+	"copyValues\x12D\n" +
+	"\x0etransfer_range\x18\x8a\x01 \x01(\v2\x1a.lockstep.v1.TransferRangeH\x00R\rtransferRangeB\x06\n" +
+	"\x04body\"\xae\x0f\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
 	"\bsequence\x18\x14 \x01(\x04R\bsequence\x120\n" +
-	"\aproblem\x18\x02 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblem\x120\n" +
-	"\arefusal\x18\x03 \x01(\v2\x14.lockstep.v1.RefusalH\x00R\arefusal\x12C\n" +
+	"\aproblem\x18\x02 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblem\x126\n" +
+	"\trejection\x18\x03 \x01(\v2\x16.lockstep.v1.RejectionH\x00R\trejection\x12C\n" +
 	"\x0esession_opened\x18\x04 \x01(\v2\x1a.lockstep.v1.SessionOpenedH\x00R\rsessionOpened\x12@\n" +
 	"\rsession_bound\x18\x05 \x01(\v2\x19.lockstep.v1.SessionBoundH\x00R\fsessionBound\x12'\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneH\x00R\x04done\x120\n" +
@@ -14424,15 +14423,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\atime_ns\x18\x05 \x01(\x04R\x06timeNs\x12\x16\n" +
 	"\x06waiter\x18\x06 \x01(\x04R\x06waiter\x12\x14\n" +
 	"\x05ahead\x18\a \x01(\rR\x05ahead\x121\n" +
-	"\bposition\x18\b \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xd7\x01\n" +
+	"\bposition\x18\b \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xcd\x01\n" +
 	"\bSetValue\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\"\n" +
 	"\n" +
-	"if_version\x18\x05 \x01(\x04H\x00R\tifVersion\x88\x01\x01\x12&\n" +
-	"\x0fgoes_with_grant\x18\x06 \x01(\bR\rgoesWithGrantB\r\n" +
+	"if_version\x18\x05 \x01(\x04H\x00R\tifVersion\x88\x01\x01\x12\x1c\n" +
+	"\tephemeral\x18\x06 \x01(\bR\tephemeralB\r\n" +
 	"\v_if_version\"W\n" +
 	"\bValueSet\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x121\n" +
@@ -14467,14 +14466,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fOUTCOME_LOST\x10\x05\"&\n" +
 	"\n" +
 	"GetSession\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\"\xb6\x02\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\"\xba\x02\n" +
 	"\fSessionState\x122\n" +
 	"\asession\x18\x01 \x01(\v2\x18.lockstep.v1.SessionInfoR\asession\x12.\n" +
 	"\x06grants\x18\x02 \x03(\v2\x16.lockstep.v1.HeldGrantR\x06grants\x12-\n" +
 	"\awaiters\x18\x03 \x03(\v2\x13.lockstep.v1.WaiterR\awaiters\x12.\n" +
 	"\x05ended\x18\x04 \x03(\v2\x18.lockstep.v1.WaitOutcomeR\x05ended\x121\n" +
-	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x120\n" +
-	"\aanswers\x18\x06 \x03(\v2\x16.lockstep.v1.NodeFrameR\aanswers\"a\n" +
+	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x124\n" +
+	"\tresponses\x18\x06 \x03(\v2\x16.lockstep.v1.NodeFrameR\tresponses\"a\n" +
 	"\tHeldGrant\x12(\n" +
 	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12*\n" +
 	"\x11hold_remaining_ns\x18\x02 \x01(\x03R\x0fholdRemainingNs\"\x7f\n" +
@@ -14706,36 +14705,36 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\awaiters\x18\x03 \x03(\v2\x1c.lockstep.v1.ExplainedWaiterR\awaiters\x124\n" +
 	"\bsessions\x18\x04 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
 	"\x04info\x18\x05 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12:\n" +
-	"\vdescription\x18\x06 \x01(\v2\x18.lockstep.v1.DescriptionR\vdescription\"\x89\x04\n" +
+	"\vdescription\x18\x06 \x01(\v2\x18.lockstep.v1.DescriptionR\vdescription\"\x9b\x04\n" +
 	"\vDescription\x12\x18\n" +
 	"\asummary\x18\x01 \x01(\tR\asummary\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\tR\x05order\x129\n" +
 	"\aholders\x18\x03 \x03(\v2\x1f.lockstep.v1.Description.HolderR\aholders\x12<\n" +
 	"\brequests\x18\x04 \x03(\v2 .lockstep.v1.Description.RequestR\brequests\x12+\n" +
-	"\x06advice\x18\x05 \x03(\v2\x13.lockstep.v1.AdviceR\x06advice\x1a\xd2\x01\n" +
+	"\x06advice\x18\x05 \x03(\v2\x13.lockstep.v1.AdviceR\x06advice\x1a\xde\x01\n" +
 	"\x06Holder\x12(\n" +
-	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12\x12\n" +
-	"\x04says\x18\x02 \x01(\tR\x04says\x12\x18\n" +
-	"\aoutlook\x18\x03 \x01(\tR\aoutlook\x12\x19\n" +
-	"\bif_asked\x18\x04 \x01(\tR\aifAsked\x12\x19\n" +
-	"\bif_taken\x18\x05 \x01(\tR\aifTaken\x12\x1d\n" +
+	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12\x18\n" +
+	"\asummary\x18\x02 \x01(\tR\asummary\x12\x18\n" +
+	"\aoutlook\x18\x03 \x01(\tR\aoutlook\x12\x1d\n" +
+	"\n" +
+	"if_revoked\x18\x04 \x01(\tR\tifRevoked\x12\x1b\n" +
+	"\tif_forced\x18\x05 \x01(\tR\bifForced\x12\x1d\n" +
 	"\n" +
 	"may_revoke\x18\x06 \x01(\bR\tmayRevoke\x12\x1b\n" +
-	"\twaits_for\x18\a \x01(\tR\bwaitsFor\x1aO\n" +
+	"\twaits_for\x18\a \x01(\tR\bwaitsFor\x1aU\n" +
 	"\aRequest\x12\x16\n" +
-	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x12\n" +
-	"\x04says\x18\x02 \x01(\tR\x04says\x12\x18\n" +
-	"\abecause\x18\x03 \x03(\tR\abecause\"6\n" +
+	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x18\n" +
+	"\asummary\x18\x02 \x01(\tR\asummary\x12\x18\n" +
+	"\areasons\x18\x03 \x03(\tR\areasons\":\n" +
 	"\x06Advice\x12\x18\n" +
-	"\acommand\x18\x01 \x01(\tR\acommand\x12\x12\n" +
-	"\x04does\x18\x02 \x01(\tR\x04does\"\x9f\x01\n" +
+	"\acommand\x18\x01 \x01(\tR\acommand\x12\x16\n" +
+	"\x06effect\x18\x02 \x01(\tR\x06effect\"\x9d\x01\n" +
 	"\x0fExplainedWaiter\x12+\n" +
-	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x123\n" +
-	"\n" +
-	"in_the_way\x18\x02 \x03(\v2\x15.lockstep.v1.InTheWayR\binTheWay\x12\x12\n" +
+	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x121\n" +
+	"\bblockers\x18\x02 \x03(\v2\x15.lockstep.v1.BlockersR\bblockers\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x16\n" +
 	"\x06hidden\x18F \x01(\bR\x06hidden\"\x88\x02\n" +
-	"\bInTheWay\x12\x12\n" +
+	"\bBlockers\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12*\n" +
 	"\x06holder\x18\x03 \x01(\v2\x12.lockstep.v1.GrantR\x06holder\x12\x1b\n" +
@@ -14795,12 +14794,12 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"KIND_VALUE\x10\x03\x12\x0e\n" +
 	"\n" +
-	"KIND_RULES\x10\x04\"V\n" +
+	"KIND_RULES\x10\x04\"`\n" +
 	"\n" +
 	"AccessRule\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x12\n" +
-	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
-	"\x06rights\x18\x03 \x01(\rR\x06rights\"\xec\x01\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12 \n" +
+	"\vpermissions\x18\x03 \x01(\rR\vpermissions\"\xec\x01\n" +
 	"\x05Quota\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\rR\bsessions\x12\x14\n" +
@@ -14971,14 +14970,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\"B\n" +
 	"\bDistance\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\"\n" +
-	"\rround_trip_ns\x18\x02 \x01(\x03R\vroundTripNs\"\xb3\x01\n" +
+	"\rround_trip_ns\x18\x02 \x01(\x03R\vroundTripNs\"\x9c\x01\n" +
 	"\fCertificates\x12\x1e\n" +
 	"\vnot_after_s\x18\x01 \x01(\x03R\tnotAfterS\x12\x16\n" +
-	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x128\n" +
-	"\vauthorities\x18\x03 \x03(\v2\x16.lockstep.v1.AuthorityR\vauthorities\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12!\n" +
+	"\x03cas\x18\x03 \x03(\v2\x0f.lockstep.v1.CAR\x03cas\x12\x16\n" +
 	"\x06serial\x18\x04 \x01(\tR\x06serial\x12\x19\n" +
-	"\bissued_s\x18\x05 \x01(\x03R\aissuedS\"i\n" +
-	"\tAuthority\x12\x0e\n" +
+	"\bissued_s\x18\x05 \x01(\x03R\aissuedS\"b\n" +
+	"\x02CA\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
 	"\vnot_after_s\x18\x03 \x01(\x03R\tnotAfterS\x12\x18\n" +
@@ -15002,11 +15001,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04body\"L\n" +
 	"\rFollowRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12!\n" +
-	"\fkeepalive_ms\x18\x02 \x01(\rR\vkeepaliveMs\"\xd1\x01\n" +
+	"\fkeepalive_ms\x18\x02 \x01(\rR\vkeepaliveMs\"\xd5\x01\n" +
 	"\x0eFollowResponse\x12@\n" +
 	"\rsession_state\x18\f \x01(\v2\x19.lockstep.v1.SessionStateH\x00R\fsessionState\x12C\n" +
-	"\x0esession_events\x18\x12 \x01(\v2\x1a.lockstep.v1.SessionEventsH\x00R\rsessionEvents\x120\n" +
-	"\x06answer\x18\x13 \x01(\v2\x16.lockstep.v1.NodeFrameH\x00R\x06answerB\x06\n" +
+	"\x0esession_events\x18\x12 \x01(\v2\x1a.lockstep.v1.SessionEventsH\x00R\rsessionEvents\x124\n" +
+	"\bresponse\x18\x13 \x01(\v2\x16.lockstep.v1.NodeFrameH\x00R\bresponseB\x06\n" +
 	"\x04body\"X\n" +
 	"\x13OpenSessionResponse\x12A\n" +
 	"\x0esession_opened\x18\x04 \x01(\v2\x1a.lockstep.v1.SessionOpenedR\rsessionOpened\"U\n" +
@@ -15093,8 +15092,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rDrainResponse\x12/\n" +
 	"\adrained\x18\x84\x01 \x01(\v2\x14.lockstep.v1.DrainedR\adrained\";\n" +
 	"\x12CopyValuesResponse\x12%\n" +
-	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\":\n" +
-	"\x11GiveRangeResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\">\n" +
+	"\x15TransferRangeResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"G\n" +
 	"\tGetRoutes\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"j\n" +
@@ -15158,8 +15157,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12(\n" +
 	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x120\n" +
-	"\x06values\x18\x04 \x03(\v2\x18.lockstep.v1.CopiedValueR\x06values\"o\n" +
-	"\tGiveRange\x122\n" +
+	"\x06values\x18\x04 \x03(\v2\x18.lockstep.v1.CopiedValueR\x06values\"s\n" +
+	"\rTransferRange\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06digest\x18\x03 \x01(\x06R\x06digest*X\n" +
@@ -15198,7 +15197,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x12;\n" +
-	"\x05Watch\x12\x17.lockstep.v1.StartWatch\x1a\x17.lockstep.v1.WatchFrame0\x012\xd1\b\n" +
+	"\x05Watch\x12\x17.lockstep.v1.StartWatch\x1a\x17.lockstep.v1.WatchFrame0\x012\xdd\b\n" +
 	"\x0eClusterService\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
 	"\n" +
@@ -15216,8 +15215,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06Spread\x12\x13.lockstep.v1.Spread\x1a\x1b.lockstep.v1.SpreadResponse\x127\n" +
 	"\x05Drain\x12\x12.lockstep.v1.Drain\x1a\x1a.lockstep.v1.DrainResponse\x12F\n" +
 	"\n" +
-	"CopyValues\x12\x17.lockstep.v1.CopyValues\x1a\x1f.lockstep.v1.CopyValuesResponse\x12C\n" +
-	"\tGiveRange\x12\x16.lockstep.v1.GiveRange\x1a\x1e.lockstep.v1.GiveRangeResponse\x12@\n" +
+	"CopyValues\x12\x17.lockstep.v1.CopyValues\x1a\x1f.lockstep.v1.CopyValuesResponse\x12O\n" +
+	"\rTransferRange\x12\x1a.lockstep.v1.TransferRange\x1a\".lockstep.v1.TransferRangeResponse\x12@\n" +
 	"\x06Backup\x12\x1a.lockstep.v1.BackupRequest\x1a\x18.lockstep.v1.BackupFrame0\x01B%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
@@ -15327,7 +15326,7 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*Description)(nil),            // 89: lockstep.v1.Description
 	(*Advice)(nil),                 // 90: lockstep.v1.Advice
 	(*ExplainedWaiter)(nil),        // 91: lockstep.v1.ExplainedWaiter
-	(*InTheWay)(nil),               // 92: lockstep.v1.InTheWay
+	(*Blockers)(nil),               // 92: lockstep.v1.Blockers
 	(*GetACL)(nil),                 // 93: lockstep.v1.GetACL
 	(*ACL)(nil),                    // 94: lockstep.v1.ACL
 	(*Usage)(nil),                  // 95: lockstep.v1.Usage
@@ -15355,7 +15354,7 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*SplitBrain)(nil),             // 117: lockstep.v1.SplitBrain
 	(*Distance)(nil),               // 118: lockstep.v1.Distance
 	(*Certificates)(nil),           // 119: lockstep.v1.Certificates
-	(*Authority)(nil),              // 120: lockstep.v1.Authority
+	(*CA)(nil),                     // 120: lockstep.v1.CA
 	(*ScheduledBackups)(nil),       // 121: lockstep.v1.ScheduledBackups
 	(*BackupRequest)(nil),          // 122: lockstep.v1.BackupRequest
 	(*BackupFrame)(nil),            // 123: lockstep.v1.BackupFrame
@@ -15399,7 +15398,7 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*SpreadResponse)(nil),         // 161: lockstep.v1.SpreadResponse
 	(*DrainResponse)(nil),          // 162: lockstep.v1.DrainResponse
 	(*CopyValuesResponse)(nil),     // 163: lockstep.v1.CopyValuesResponse
-	(*GiveRangeResponse)(nil),      // 164: lockstep.v1.GiveRangeResponse
+	(*TransferRangeResponse)(nil),  // 164: lockstep.v1.TransferRangeResponse
 	(*GetRoutes)(nil),              // 165: lockstep.v1.GetRoutes
 	(*Routes)(nil),                 // 166: lockstep.v1.Routes
 	(*Draining)(nil),               // 167: lockstep.v1.Draining
@@ -15412,7 +15411,7 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*Drain)(nil),                  // 174: lockstep.v1.Drain
 	(*Drained)(nil),                // 175: lockstep.v1.Drained
 	(*CopyValues)(nil),             // 176: lockstep.v1.CopyValues
-	(*GiveRange)(nil),              // 177: lockstep.v1.GiveRange
+	(*TransferRange)(nil),          // 177: lockstep.v1.TransferRange
 	(*OpenSession_Outer)(nil),      // 178: lockstep.v1.OpenSession.Outer
 	(*Description_Holder)(nil),     // 179: lockstep.v1.Description.Holder
 	(*Description_Request)(nil),    // 180: lockstep.v1.Description.Request
@@ -15420,7 +15419,7 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*Cluster_Finding)(nil),        // 182: lockstep.v1.Cluster.Finding
 	(*Member)(nil),                 // 183: lockstep.v1.Member
 	(*Problem)(nil),                // 184: lockstep.v1.Problem
-	(*Refusal)(nil),                // 185: lockstep.v1.Refusal
+	(*Rejection)(nil),              // 185: lockstep.v1.Rejection
 	(*Position)(nil),               // 186: lockstep.v1.Position
 	(Mode)(0),                      // 187: lockstep.v1.Mode
 	(*LockRequest)(nil),            // 188: lockstep.v1.LockRequest
@@ -15496,9 +15495,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	173, // 50: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
 	174, // 51: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
 	176, // 52: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	177, // 53: lockstep.v1.ClientFrame.give_range:type_name -> lockstep.v1.GiveRange
+	177, // 53: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
 	184, // 54: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	185, // 55: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	185, // 55: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
 	18,  // 56: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	20,  // 57: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	22,  // 58: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
@@ -15573,7 +15572,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	192, // 127: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
 	193, // 128: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
 	186, // 129: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 130: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	15,  // 130: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
 	189, // 131: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
 	189, // 132: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
 	186, // 133: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
@@ -15645,11 +15644,11 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	180, // 199: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
 	90,  // 200: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
 	192, // 201: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	92,  // 202: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	187, // 203: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	189, // 204: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	201, // 205: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	192, // 206: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	92,  // 202: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
+	187, // 203: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	189, // 204: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	201, // 205: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	192, // 206: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
 	67,  // 207: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
 	99,  // 208: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
 	100, // 209: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
@@ -15683,11 +15682,11 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	119, // 237: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
 	118, // 238: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
 	117, // 239: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	120, // 240: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	120, // 240: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
 	184, // 241: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
 	49,  // 242: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
 	66,  // 243: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 244: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	15,  // 244: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
 	18,  // 245: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
 	20,  // 246: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
 	22,  // 247: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
@@ -15728,7 +15727,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	22,  // 282: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
 	175, // 283: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
 	22,  // 284: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 285: lockstep.v1.GiveRangeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 285: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
 	67,  // 286: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
 	194, // 287: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
 	167, // 288: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
@@ -15748,7 +15747,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	16,  // 302: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
 	203, // 303: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
 	204, // 304: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 305: lockstep.v1.GiveRange.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 305: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
 	189, // 306: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
 	183, // 307: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
 	116, // 308: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
@@ -15792,7 +15791,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	173, // 346: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
 	174, // 347: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
 	176, // 348: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	177, // 349: lockstep.v1.ClusterService.GiveRange:input_type -> lockstep.v1.GiveRange
+	177, // 349: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
 	122, // 350: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
 	126, // 351: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
 	127, // 352: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
@@ -15834,7 +15833,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	161, // 388: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
 	162, // 389: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
 	163, // 390: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	164, // 391: lockstep.v1.ClusterService.GiveRange:output_type -> lockstep.v1.GiveRangeResponse
+	164, // 391: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
 	123, // 392: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
 	351, // [351:393] is the sub-list for method output_type
 	309, // [309:351] is the sub-list for method input_type
@@ -15894,11 +15893,11 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_Spread)(nil),
 		(*ClientFrame_Drain)(nil),
 		(*ClientFrame_CopyValues)(nil),
-		(*ClientFrame_GiveRange)(nil),
+		(*ClientFrame_TransferRange)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[6].OneofWrappers = []any{
 		(*NodeFrame_Problem)(nil),
-		(*NodeFrame_Refusal)(nil),
+		(*NodeFrame_Rejection)(nil),
 		(*NodeFrame_SessionOpened)(nil),
 		(*NodeFrame_SessionBound)(nil),
 		(*NodeFrame_Done)(nil),
@@ -15958,7 +15957,7 @@ func file_lockstep_v1_client_proto_init() {
 	file_lockstep_v1_client_proto_msgTypes[116].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
-		(*FollowResponse_Answer)(nil),
+		(*FollowResponse_Response)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[123].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),

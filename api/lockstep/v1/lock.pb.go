@@ -204,7 +204,7 @@ const (
 	EndReason_END_REASON_RELEASED        EndReason = 1
 	EndReason_END_REASON_SESSION_EXPIRED EndReason = 2
 	EndReason_END_REASON_SESSION_ENDED   EndReason = 3
-	EndReason_END_REASON_HOLD_ENDED      EndReason = 4
+	EndReason_END_REASON_HOLD_EXPIRED    EndReason = 4
 	EndReason_END_REASON_WAIT_TIMED_OUT  EndReason = 5
 	EndReason_END_REASON_CANCELLED       EndReason = 6
 	// A conversion ended because its grant has ended.
@@ -218,7 +218,7 @@ const (
 	EndReason_END_REASON_BROKEN EndReason = 9
 	// A grant was revoked, or a wait ended, because it blocked an older owner.
 	EndReason_END_REASON_WOUNDED EndReason = 10
-	// A wait ended because the session's principal has lost the right to acquire the lock.
+	// A wait ended because the session's principal has lost the permission to acquire the lock.
 	EndReason_END_REASON_FORBIDDEN EndReason = 12
 	// A lease had to wait, and its caller stopped asking before it learned of a grant.
 	EndReason_END_REASON_ABANDONED EndReason = 13
@@ -231,7 +231,7 @@ var (
 		1:  "END_REASON_RELEASED",
 		2:  "END_REASON_SESSION_EXPIRED",
 		3:  "END_REASON_SESSION_ENDED",
-		4:  "END_REASON_HOLD_ENDED",
+		4:  "END_REASON_HOLD_EXPIRED",
 		5:  "END_REASON_WAIT_TIMED_OUT",
 		6:  "END_REASON_CANCELLED",
 		7:  "END_REASON_GRANT_GONE",
@@ -247,7 +247,7 @@ var (
 		"END_REASON_RELEASED":        1,
 		"END_REASON_SESSION_EXPIRED": 2,
 		"END_REASON_SESSION_ENDED":   3,
-		"END_REASON_HOLD_ENDED":      4,
+		"END_REASON_HOLD_EXPIRED":    4,
 		"END_REASON_WAIT_TIMED_OUT":  5,
 		"END_REASON_CANCELLED":       6,
 		"END_REASON_GRANT_GONE":      7,
@@ -558,7 +558,7 @@ const (
 	// The session has expired or ended, and its grants are being released.
 	Reason_REASON_SESSION_EXPIRED Reason = 2
 	// The secret or the principal does not match the session.
-	Reason_REASON_NOT_YOURS Reason = 4
+	Reason_REASON_WRONG_CREDENTIAL Reason = 4
 	// The client has acknowledged the response to this sequence number. It is never executed again.
 	Reason_REASON_SEQUENCE_ACKNOWLEDGED Reason = 5
 	// The sequence number is too far ahead of the acknowledged ones.
@@ -605,26 +605,26 @@ const (
 	Reason_REASON_REVOKED Reason = 20
 	// The token to be revoked does not belong to an existing grant.
 	Reason_REASON_NO_GRANT Reason = 21
-	// The session's principal lacks a right. The detail names it.
+	// The session's principal lacks a permission. The detail names it.
 	Reason_REASON_FORBIDDEN Reason = 30
-	// The access control list would leave nobody to change it, or take that right from the caller.
+	// The access control list would leave nobody to change it, or take that permission from the caller.
 	Reason_REASON_LOCKOUT Reason = 31
 	// The session's principal has reached its quota. limit says which.
 	Reason_REASON_QUOTA Reason = 32
 	// No lease has the secret, and none had it recently.
 	Reason_REASON_LEASE_UNKNOWN Reason = 33
-	// The lease has ended, or has lost one of its locks. Refusal.end_reason says how.
+	// The lease has ended, or has lost one of its locks. Rejection.end_reason says how.
 	Reason_REASON_LEASE_ENDED Reason = 34
 	// The lease has waited as long as it asked for.
 	Reason_REASON_TIMED_OUT Reason = 35
 	// The secret was used for a different request.
 	Reason_REASON_SECRET_REUSED Reason = 36
-	// Another cluster of the federation owns the path. Refusal.cluster names it.
+	// Another cluster of the federation owns the path. Rejection.cluster names it.
 	Reason_REASON_MOVED Reason = 37
 	// The path is moving to another cluster, or this cluster is unconfirmed. Retry later; a lease may keep its secret.
 	Reason_REASON_MOVING Reason = 38
 	// The locks of the request belong to different clusters or slots.
-	Reason_REASON_APART Reason = 39
+	Reason_REASON_CROSS_SHARD Reason = 39
 	// The path is a spread namespace, which has no lock and no value.
 	Reason_REASON_SPREAD Reason = 40
 	// This change of the routes is not possible now. The detail says why.
@@ -637,7 +637,7 @@ var (
 		0:  "REASON_UNSPECIFIED",
 		1:  "REASON_SESSION_UNKNOWN",
 		2:  "REASON_SESSION_EXPIRED",
-		4:  "REASON_NOT_YOURS",
+		4:  "REASON_WRONG_CREDENTIAL",
 		5:  "REASON_SEQUENCE_ACKNOWLEDGED",
 		6:  "REASON_SEQUENCE_WINDOW",
 		7:  "REASON_SEQUENCE_REUSED",
@@ -669,7 +669,7 @@ var (
 		36: "REASON_SECRET_REUSED",
 		37: "REASON_MOVED",
 		38: "REASON_MOVING",
-		39: "REASON_APART",
+		39: "REASON_CROSS_SHARD",
 		40: "REASON_SPREAD",
 		41: "REASON_ROUTES",
 	}
@@ -677,7 +677,7 @@ var (
 		"REASON_UNSPECIFIED":           0,
 		"REASON_SESSION_UNKNOWN":       1,
 		"REASON_SESSION_EXPIRED":       2,
-		"REASON_NOT_YOURS":             4,
+		"REASON_WRONG_CREDENTIAL":      4,
 		"REASON_SEQUENCE_ACKNOWLEDGED": 5,
 		"REASON_SEQUENCE_WINDOW":       6,
 		"REASON_SEQUENCE_REUSED":       7,
@@ -709,7 +709,7 @@ var (
 		"REASON_SECRET_REUSED":         36,
 		"REASON_MOVED":                 37,
 		"REASON_MOVING":                38,
-		"REASON_APART":                 39,
+		"REASON_CROSS_SHARD":           39,
 		"REASON_SPREAD":                40,
 		"REASON_ROUTES":                41,
 	}
@@ -1470,7 +1470,7 @@ type Lock struct {
 	Value *Value `protobuf:"bytes,30,opt,name=value,proto3" json:"value,omitempty"`
 	// Only in searches and explanations: the log time at which the oldest waiter was queued, or 0.
 	WaitingSinceNs uint64 `protobuf:"varint,8,opt,name=waiting_since_ns,json=waitingSinceNs,proto3" json:"waiting_since_ns,omitempty"`
-	// Likewise. Unset unless an attempt was refused recently.
+	// Likewise. Unset unless an attempt was rejected recently.
 	Attempts *Attempts `protobuf:"bytes,9,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	// Likewise: the session of the oldest waiter, or 0.
 	WaitingSession uint64 `protobuf:"varint,10,opt,name=waiting_session,json=waitingSession,proto3" json:"waiting_session,omitempty"`
@@ -1595,15 +1595,15 @@ func (x *Lock) GetMoreHolders() uint32 {
 }
 
 // Attempts counts the recent requests for a lock. It shows callers that try again and again instead of waiting, as Redis clients
-// do. Only the leader knows it. It counts from the first refusal on, over the last two to four minutes.
+// do. Only the leader knows it. It counts from the first rejection on, over the last two to four minutes.
 type Attempts struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Granted uint64                 `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
-	Refused uint64                 `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
-	// The log time since which every attempt was refused, or 0 if the last one was granted or nobody tries any more.
-	RefusedSinceNs uint64 `protobuf:"varint,3,opt,name=refused_since_ns,json=refusedSinceNs,proto3" json:"refused_since_ns,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Granted  uint64                 `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
+	Rejected uint64                 `protobuf:"varint,2,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	// The log time since which every attempt was rejected, or 0 if the last one was granted or nobody tries any more.
+	RejectedSinceNs uint64 `protobuf:"varint,3,opt,name=rejected_since_ns,json=rejectedSinceNs,proto3" json:"rejected_since_ns,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Attempts) Reset() {
@@ -1643,16 +1643,16 @@ func (x *Attempts) GetGranted() uint64 {
 	return 0
 }
 
-func (x *Attempts) GetRefused() uint64 {
+func (x *Attempts) GetRejected() uint64 {
 	if x != nil {
-		return x.Refused
+		return x.Rejected
 	}
 	return 0
 }
 
-func (x *Attempts) GetRefusedSinceNs() uint64 {
+func (x *Attempts) GetRejectedSinceNs() uint64 {
 	if x != nil {
-		return x.RefusedSinceNs
+		return x.RejectedSinceNs
 	}
 	return 0
 }
@@ -1732,7 +1732,7 @@ type SessionInfo struct {
 	Waiters   uint32                 `protobuf:"varint,9,opt,name=waiters,proto3" json:"waiters,omitempty"`
 	Opened    *Position              `protobuf:"bytes,10,opt,name=opened,proto3" json:"opened,omitempty"`
 	// How long the session has been silent, according to the log.
-	SilenceNs      int64     `protobuf:"varint,11,opt,name=silence_ns,json=silenceNs,proto3" json:"silence_ns,omitempty"`
+	UnresponsiveNs int64     `protobuf:"varint,11,opt,name=unresponsive_ns,json=unresponsiveNs,proto3" json:"unresponsive_ns,omitempty"`
 	GrantsPosition *Position `protobuf:"bytes,12,opt,name=grants_position,json=grantsPosition,proto3" json:"grants_position,omitempty"`
 	// The client ended the session, and its grants are being released.
 	Ended    bool   `protobuf:"varint,13,opt,name=ended,proto3" json:"ended,omitempty"`
@@ -1849,9 +1849,9 @@ func (x *SessionInfo) GetOpened() *Position {
 	return nil
 }
 
-func (x *SessionInfo) GetSilenceNs() int64 {
+func (x *SessionInfo) GetUnresponsiveNs() int64 {
 	if x != nil {
-		return x.SilenceNs
+		return x.UnresponsiveNs
 	}
 	return 0
 }
@@ -2342,8 +2342,8 @@ func (x *Revoker) GetReason() string {
 	return ""
 }
 
-// Refusal means that the log decided a request, and that the request had no effect.
-type Refusal struct {
+// Rejection means that the log decided a request, and that the request had no effect.
+type Rejection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=lockstep.v1.Reason" json:"reason,omitempty"`
 	// A sentence for users: what happened and what to do.
@@ -2378,20 +2378,20 @@ type Refusal struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Refusal) Reset() {
-	*x = Refusal{}
+func (x *Rejection) Reset() {
+	*x = Rejection{}
 	mi := &file_lockstep_v1_lock_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Refusal) String() string {
+func (x *Rejection) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Refusal) ProtoMessage() {}
+func (*Rejection) ProtoMessage() {}
 
-func (x *Refusal) ProtoReflect() protoreflect.Message {
+func (x *Rejection) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_lock_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2403,110 +2403,110 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
-func (*Refusal) Descriptor() ([]byte, []int) {
+// Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
+func (*Rejection) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{12}
 }
 
-func (x *Refusal) GetReason() Reason {
+func (x *Rejection) GetReason() Reason {
 	if x != nil {
 		return x.Reason
 	}
 	return Reason_REASON_UNSPECIFIED
 }
 
-func (x *Refusal) GetDetail() string {
+func (x *Rejection) GetDetail() string {
 	if x != nil {
 		return x.Detail
 	}
 	return ""
 }
 
-func (x *Refusal) GetHolder() *Grant {
+func (x *Rejection) GetHolder() *Grant {
 	if x != nil {
 		return x.Holder
 	}
 	return nil
 }
 
-func (x *Refusal) GetLimit() string {
+func (x *Rejection) GetLimit() string {
 	if x != nil {
 		return x.Limit
 	}
 	return ""
 }
 
-func (x *Refusal) GetRetryAfterNs() int64 {
+func (x *Rejection) GetRetryAfterNs() int64 {
 	if x != nil {
 		return x.RetryAfterNs
 	}
 	return 0
 }
 
-func (x *Refusal) GetPosition() *Position {
+func (x *Rejection) GetPosition() *Position {
 	if x != nil {
 		return x.Position
 	}
 	return nil
 }
 
-func (x *Refusal) GetAge() uint64 {
+func (x *Rejection) GetAge() uint64 {
 	if x != nil {
 		return x.Age
 	}
 	return 0
 }
 
-func (x *Refusal) GetAddresses() []string {
+func (x *Rejection) GetAddresses() []string {
 	if x != nil {
 		return x.Addresses
 	}
 	return nil
 }
 
-func (x *Refusal) GetFederated() bool {
+func (x *Rejection) GetFederated() bool {
 	if x != nil {
 		return x.Federated
 	}
 	return false
 }
 
-func (x *Refusal) GetQuota() uint32 {
+func (x *Rejection) GetQuota() uint32 {
 	if x != nil {
 		return x.Quota
 	}
 	return 0
 }
 
-func (x *Refusal) GetPermission() string {
+func (x *Rejection) GetPermission() string {
 	if x != nil {
 		return x.Permission
 	}
 	return ""
 }
 
-func (x *Refusal) GetPath() string {
+func (x *Rejection) GetPath() string {
 	if x != nil {
 		return x.Path
 	}
 	return ""
 }
 
-func (x *Refusal) GetEndReason() EndReason {
+func (x *Rejection) GetEndReason() EndReason {
 	if x != nil {
 		return x.EndReason
 	}
 	return EndReason_END_REASON_UNSPECIFIED
 }
 
-func (x *Refusal) GetCluster() string {
+func (x *Rejection) GetCluster() string {
 	if x != nil {
 		return x.Cluster
 	}
 	return ""
 }
 
-func (x *Refusal) GetUnconfirmed() bool {
+func (x *Rejection) GetUnconfirmed() bool {
 	if x != nil {
 		return x.Unconfirmed
 	}
@@ -2599,7 +2599,7 @@ func (x *Rules) GetSeed() uint64 {
 	return 0
 }
 
-// Deadlock is a deadlock that was broken by refusing the first link. Each link waits for the next
+// Deadlock is a deadlock that was broken by rejecting the first link. Each link waits for the next
 // one, and the last link waits for the first.
 type Deadlock struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -3329,15 +3329,15 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\battempts\x18\t \x01(\v2\x15.lockstep.v1.AttemptsR\battempts\x12'\n" +
 	"\x0fwaiting_session\x18\n" +
 	" \x01(\x04R\x0ewaitingSession\x12!\n" +
-	"\fmore_holders\x18\v \x01(\rR\vmoreHolders\"h\n" +
+	"\fmore_holders\x18\v \x01(\rR\vmoreHolders\"l\n" +
 	"\bAttempts\x12\x18\n" +
-	"\agranted\x18\x01 \x01(\x04R\agranted\x12\x18\n" +
-	"\arefused\x18\x02 \x01(\x04R\arefused\x12(\n" +
-	"\x10refused_since_ns\x18\x03 \x01(\x04R\x0erefusedSinceNs\"K\n" +
+	"\agranted\x18\x01 \x01(\x04R\agranted\x12\x1a\n" +
+	"\brejected\x18\x02 \x01(\x04R\brejected\x12*\n" +
+	"\x11rejected_since_ns\x18\x03 \x01(\x04R\x0frejectedSinceNs\"K\n" +
 	"\x05Value\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xa0\x05\n" +
+	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xaa\x05\n" +
 	"\vSessionInfo\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x123\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1d.lockstep.v1.SessionStateKindR\x05state\x12\x1c\n" +
@@ -3348,9 +3348,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x06grants\x18\b \x01(\rR\x06grants\x12\x18\n" +
 	"\awaiters\x18\t \x01(\rR\awaiters\x12-\n" +
 	"\x06opened\x18\n" +
-	" \x01(\v2\x15.lockstep.v1.PositionR\x06opened\x12\x1d\n" +
-	"\n" +
-	"silence_ns\x18\v \x01(\x03R\tsilenceNs\x12>\n" +
+	" \x01(\v2\x15.lockstep.v1.PositionR\x06opened\x12'\n" +
+	"\x0funresponsive_ns\x18\v \x01(\x03R\x0eunresponsiveNs\x12>\n" +
 	"\x0fgrants_position\x18\f \x01(\v2\x15.lockstep.v1.PositionR\x0egrantsPosition\x12\x14\n" +
 	"\x05ended\x18\r \x01(\bR\x05ended\x12\x1b\n" +
 	"\topened_ns\x18\x0e \x01(\x04R\bopenedNs\x12\x19\n" +
@@ -3403,8 +3402,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\aRevoker\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xf4\x03\n" +
-	"\aRefusal\x12+\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xf6\x03\n" +
+	"\tRejection\x12+\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x13.lockstep.v1.ReasonR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12*\n" +
 	"\x06holder\x18\x03 \x01(\v2\x12.lockstep.v1.GrantR\x06holder\x12\x14\n" +
@@ -3499,13 +3498,13 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x1eSESSION_STATE_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18SESSION_STATE_KIND_ALIVE\x10\x01\x12\x1f\n" +
 	"\x1bSESSION_STATE_KIND_JEOPARDY\x10\x02\x12\x1e\n" +
-	"\x1aSESSION_STATE_KIND_EXPIRED\x10\x03*\x81\x03\n" +
+	"\x1aSESSION_STATE_KIND_EXPIRED\x10\x03*\x83\x03\n" +
 	"\tEndReason\x12\x1a\n" +
 	"\x16END_REASON_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13END_REASON_RELEASED\x10\x01\x12\x1e\n" +
 	"\x1aEND_REASON_SESSION_EXPIRED\x10\x02\x12\x1c\n" +
-	"\x18END_REASON_SESSION_ENDED\x10\x03\x12\x19\n" +
-	"\x15END_REASON_HOLD_ENDED\x10\x04\x12\x1d\n" +
+	"\x18END_REASON_SESSION_ENDED\x10\x03\x12\x1b\n" +
+	"\x17END_REASON_HOLD_EXPIRED\x10\x04\x12\x1d\n" +
 	"\x19END_REASON_WAIT_TIMED_OUT\x10\x05\x12\x18\n" +
 	"\x14END_REASON_CANCELLED\x10\x06\x12\x19\n" +
 	"\x15END_REASON_GRANT_GONE\x10\a\x12\x17\n" +
@@ -3556,12 +3555,12 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16DEADLOCK_SCHEME_DETECT\x10\x02\x12\x1c\n" +
 	"\x18DEADLOCK_SCHEME_WAIT_DIE\x10\x03\x12\x1e\n" +
 	"\x1aDEADLOCK_SCHEME_WOUND_WAIT\x10\x04\x12\x1b\n" +
-	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\xf7\x06\n" +
+	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\x84\a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16REASON_SESSION_UNKNOWN\x10\x01\x12\x1a\n" +
-	"\x16REASON_SESSION_EXPIRED\x10\x02\x12\x14\n" +
-	"\x10REASON_NOT_YOURS\x10\x04\x12 \n" +
+	"\x16REASON_SESSION_EXPIRED\x10\x02\x12\x1b\n" +
+	"\x17REASON_WRONG_CREDENTIAL\x10\x04\x12 \n" +
 	"\x1cREASON_SEQUENCE_ACKNOWLEDGED\x10\x05\x12\x1a\n" +
 	"\x16REASON_SEQUENCE_WINDOW\x10\x06\x12\x1a\n" +
 	"\x16REASON_SEQUENCE_REUSED\x10\a\x12\x14\n" +
@@ -3593,8 +3592,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x10REASON_TIMED_OUT\x10#\x12\x18\n" +
 	"\x14REASON_SECRET_REUSED\x10$\x12\x10\n" +
 	"\fREASON_MOVED\x10%\x12\x11\n" +
-	"\rREASON_MOVING\x10&\x12\x10\n" +
-	"\fREASON_APART\x10'\x12\x11\n" +
+	"\rREASON_MOVING\x10&\x12\x16\n" +
+	"\x12REASON_CROSS_SHARD\x10'\x12\x11\n" +
 	"\rREASON_SPREAD\x10(\x12\x11\n" +
 	"\rREASON_ROUTES\x10)*g\n" +
 	"\tKeyAction\x12\x1a\n" +
@@ -3657,7 +3656,7 @@ var file_lockstep_v1_lock_proto_goTypes = []any{
 	(*WaitOutcome)(nil),      // 19: lockstep.v1.WaitOutcome
 	(*Event)(nil),            // 20: lockstep.v1.Event
 	(*Revoker)(nil),          // 21: lockstep.v1.Revoker
-	(*Refusal)(nil),          // 22: lockstep.v1.Refusal
+	(*Rejection)(nil),        // 22: lockstep.v1.Rejection
 	(*Rules)(nil),            // 23: lockstep.v1.Rules
 	(*Deadlock)(nil),         // 24: lockstep.v1.Deadlock
 	(*Member)(nil),           // 25: lockstep.v1.Member
@@ -3693,10 +3692,10 @@ var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	3,  // 20: lockstep.v1.Event.reason:type_name -> lockstep.v1.EndReason
 	17, // 21: lockstep.v1.Event.value:type_name -> lockstep.v1.Value
 	21, // 22: lockstep.v1.Event.revoker:type_name -> lockstep.v1.Revoker
-	7,  // 23: lockstep.v1.Refusal.reason:type_name -> lockstep.v1.Reason
-	11, // 24: lockstep.v1.Refusal.holder:type_name -> lockstep.v1.Grant
-	10, // 25: lockstep.v1.Refusal.position:type_name -> lockstep.v1.Position
-	3,  // 26: lockstep.v1.Refusal.end_reason:type_name -> lockstep.v1.EndReason
+	7,  // 23: lockstep.v1.Rejection.reason:type_name -> lockstep.v1.Reason
+	11, // 24: lockstep.v1.Rejection.holder:type_name -> lockstep.v1.Grant
+	10, // 25: lockstep.v1.Rejection.position:type_name -> lockstep.v1.Position
+	3,  // 26: lockstep.v1.Rejection.end_reason:type_name -> lockstep.v1.EndReason
 	5,  // 27: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
 	6,  // 28: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
 	10, // 29: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position

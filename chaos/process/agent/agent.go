@@ -87,8 +87,8 @@ func (a *agent) listen(lines *json.Decoder, stop context.CancelCauseFunc) {
 			crash()
 		}
 		switch {
-		case t.Answer != nil:
-			a.shared.answered(*t.Answer)
+		case t.Response != nil:
+			a.shared.responded(*t.Response)
 		case t.Order != nil:
 			select {
 			case a.orders <- *t.Order:

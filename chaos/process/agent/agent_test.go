@@ -70,7 +70,7 @@ func TestNobodyListens(t *testing.T) {
 }
 
 // counterpart answers an agent's calls.
-func counterpart(t *testing.T, answer func(Request) *Answer) *shared {
+func counterpart(t *testing.T, response func(Request) *Response) *shared {
 	t.Helper()
 	read, write := io.Pipe()
 	t.Cleanup(func() { write.Close() })
@@ -87,9 +87,9 @@ func counterpart(t *testing.T, answer func(Request) *Answer) *shared {
 				t.Errorf("no call: %s", line)
 				return
 			}
-			if a := answer(say); a != nil {
+			if a := response(say); a != nil {
 				a.ID = say.ID
-				s.answered(*a)
+				s.responded(*a)
 			}
 		}
 	}()
@@ -98,13 +98,13 @@ func counterpart(t *testing.T, answer func(Request) *Answer) *shared {
 
 func TestTheBoardIsElsewhere(t *testing.T) {
 	sessions := map[string]clienthooks.Credential{}
-	s := counterpart(t, func(say Request) *Answer {
+	s := counterpart(t, func(say Request) *Response {
 		if say.Publish != nil {
 			sessions[say.Publish.Worker] = say.Publish.Credential
-			return &Answer{}
+			return &Response{}
 		}
 		c, found := sessions[say.Find]
-		return &Answer{Found: found, Credential: c}
+		return &Response{Found: found, Credential: c}
 	})
 	c := clienthooks.Credential{Session: 2, Secret: []byte("secret")}
 	s.Publish("c1/w1", c)
@@ -123,12 +123,12 @@ func TestActsAreValidOnBothSides(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			said := make(chan Request, 2)
-			s := counterpart(t, func(say Request) *Answer {
+			s := counterpart(t, func(say Request) *Response {
 				said <- say
 				if say.Act == nil {
 					return nil
 				}
-				return &Answer{}
+				return &Response{}
 			})
 			require.NoError(t, s.Act(t.Context(), history.Act{Path: "/a", Valid: c.before}, func() bool { return c.after }))
 			act := <-said
@@ -145,7 +145,7 @@ func TestActsAreValidOnBothSides(t *testing.T) {
 }
 
 func TestACallThatNobodyAnswers(t *testing.T) {
-	s := counterpart(t, func(Request) *Answer { return nil })
+	s := counterpart(t, func(Request) *Response { return nil })
 	gone := errors.New("gone")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(gone)

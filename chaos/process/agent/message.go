@@ -41,7 +41,7 @@ type Begin struct {
 	Dir string `json:"dir"`
 }
 
-// Request is a call or notice of an agent. Calls have an ID, which the answer repeats. Exactly
+// Request is a call or notice of an agent. Calls have an ID, which the response repeats. Exactly
 // one of the other fields is set.
 type Request struct {
 	ID uint64 `json:"id,omitzero"`
@@ -49,7 +49,7 @@ type Request struct {
 	Publish *Session `json:"publish,omitempty"`
 	// Find asks for a worker's session.
 	Find string `json:"find,omitzero"`
-	// Act asks the guarded resource to accept a write. Still reports, without an answer, that the
+	// Act asks the guarded resource to accept a write. Still reports, without a response, that the
 	// grant of the Act with this ID was still valid after the decision.
 	Act   *history.Act `json:"act,omitempty"`
 	Still bool         `json:"still,omitzero"`
@@ -65,8 +65,8 @@ type Session struct {
 
 // Message is a message to an agent.
 type Message struct {
-	// Answer answers the call with its ID.
-	Answer *Answer `json:"answer,omitempty"`
+	// Response answers the call with its ID.
+	Response *Response `json:"answer,omitempty"`
 	// Order is an order of the nemesis.
 	Order *fault.Order `json:"order,omitempty"`
 	// Healed means that the safety phase is over. Stop tells the agent to end cleanly.
@@ -74,8 +74,8 @@ type Message struct {
 	Stop   bool `json:"stop,omitzero"`
 }
 
-// Answer answers the Request with its ID.
-type Answer struct {
+// Response answers the Request with its ID.
+type Response struct {
 	ID         uint64                 `json:"id"`
 	Found      bool                   `json:"found,omitzero"`
 	Credential clienthooks.Credential `json:"credential,omitzero"`

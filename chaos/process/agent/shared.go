@@ -18,32 +18,32 @@ type shared struct {
 
 	mu      sync.Mutex
 	last    uint64
-	pending map[uint64]chan Answer
+	pending map[uint64]chan Response
 }
 
 var _ workload.Board = (*shared)(nil)
 
-func newShared(p *lineWriter) *shared { return &shared{output: p, pending: map[uint64]chan Answer{}} }
+func newShared(p *lineWriter) *shared { return &shared{output: p, pending: map[uint64]chan Response{}} }
 
-// ask sends a call and waits for the answer.
-func (s *shared) ask(ctx context.Context, call Request) (Answer, error) {
-	answer := make(chan Answer, 1)
+// ask sends a call and waits for the response.
+func (s *shared) ask(ctx context.Context, call Request) (Response, error) {
+	response := make(chan Response, 1)
 	s.mu.Lock()
 	s.last++
 	call.ID = s.last
-	s.pending[call.ID] = answer
+	s.pending[call.ID] = response
 	s.mu.Unlock()
 	s.output.say(call)
 	select {
-	case a := <-answer:
+	case a := <-response:
 		return a, nil
 	case <-ctx.Done():
-		return Answer{}, context.Cause(ctx)
+		return Response{}, context.Cause(ctx)
 	}
 }
 
-// answered delivers an answer to the goroutine that asked.
-func (s *shared) answered(a Answer) {
+// responded delivers a response to the goroutine that asked.
+func (s *shared) responded(a Response) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if waits := s.pending[a.ID]; waits != nil {

@@ -55,7 +55,7 @@ type front struct {
 }
 
 // flow connects one peer to the process behind a front. Each flow has its own socket, which tells
-// the answers to different peers apart.
+// the responses to different peers apart.
 type flow struct {
 	path
 	socket *net.UDPConn
@@ -95,7 +95,7 @@ func (r *Relay) Know(name string, ip netip.Addr) {
 }
 
 // Serve forwards packets and connections that arrive at the address at to the process name, which listens at
-// behind, and returns its answers.
+// behind, and returns its responses.
 func (r *Relay) Serve(name, at, behind string) error {
 	address, err := net.ResolveUDPAddr("udp", at)
 	if err != nil {
@@ -284,9 +284,9 @@ func (f *front) flow(peer netip.AddrPort) *flow {
 	_ = socket.SetReadBuffer(socketBuffer) // as much as the system allows
 	one := &flow{path: path{name: name}, socket: socket}
 	f.flows[peer] = one
-	answer := func(data []byte, _ netip.AddrPort) {
+	response := func(data []byte, _ netip.AddrPort) {
 		r.carry(one, f.name, name, len(data), func() { _, _ = f.socket.WriteToUDPAddrPort(data, peer) })
 	}
-	r.beside.Go(func() { receive(socket, answer) })
+	r.beside.Go(func() { receive(socket, response) })
 	return one
 }

@@ -92,8 +92,8 @@ func TestPacketsGoThereAndBack(t *testing.T) {
 	require.Equal(t, "hello", got)
 	_, err := e.server.WriteTo([]byte("hello yourself"), from)
 	require.NoError(t, err)
-	answer, by := e.read(e.peer, timeout)
-	assert.Equal(t, "hello yourself", answer)
+	response, by := e.read(e.peer, timeout)
+	assert.Equal(t, "hello yourself", response)
 	assert.Equal(t, e.front.String(), by.String(), "it comes from where it was asked")
 }
 

@@ -10,14 +10,14 @@ import (
 	"lockstep/client/admin"
 )
 
-// check refuses a move that would fail, or change what clients may do. It changes nothing.
+// check rejects a move that would fail, or change what clients may do. It changes nothing.
 func (m *move) check(ctx context.Context) error {
 	entry, _ := m.operator.known.Find(m.To)
 	switch {
 	case entry.State() != routes.Active:
-		return refuse("cluster %s is %v, and takes no ranges: choose another one", m.To, entry.State())
+		return reject("cluster %s is %v, and takes no ranges: choose another one", m.To, entry.State())
 	case m.Range.Slots != 0 && !m.source.table.Routes.IsSpread(m.Range.Prefix):
-		return refuse("%[1]s has no slots: first run `lockstep routes spread %[1]s`", m.Range.Prefix)
+		return reject("%[1]s has no slots: first run `lockstep routes spread %[1]s`", m.Range.Prefix)
 	}
 	source, err := m.inspect(ctx, m.source)
 	if err != nil {
@@ -30,13 +30,13 @@ func (m *move) check(ctx context.Context) error {
 	const differ = "clusters %s and %s have different %s: " + compareAndCopy
 	switch {
 	case !reflect.DeepEqual(source.access.ACL, target.access.ACL):
-		return refuse(differ, m.From, m.To, "rights or quotas")
+		return reject(differ, m.From, m.To, "permissions or quotas")
 	case !reflect.DeepEqual(source.access.Passwords, target.access.Passwords):
-		return refuse(differ, m.From, m.To, "passwords")
+		return reject(differ, m.From, m.To, "passwords")
 	case !slices.EqualFunc(source.rules, target.rules, sameRules):
-		return refuse(differ, m.From, m.To, "rules for "+m.Range.Prefix)
+		return reject(differ, m.From, m.To, "rules for "+m.Range.Prefix)
 	case source.Values > target.Values+target.FreeLocks || source.ValueBytes > target.ValueBytes+target.FreeValueBytes:
-		return refuse("%v has %d values of %d bytes, but cluster %s has room for %d values of %d bytes: choose another one, or move less",
+		return reject("%v has %d values of %d bytes, but cluster %s has room for %d values of %d bytes: choose another one, or move less",
 			m.Range, source.Values, source.ValueBytes, m.To, target.Values+target.FreeLocks, target.ValueBytes+target.FreeValueBytes)
 	}
 	m.State = source.RangeState
@@ -65,12 +65,12 @@ func (m *move) inspect(ctx context.Context, c *cluster) (s side, err error) {
 	return s, c.wrap(err)
 }
 
-// checkNodes refuses a cluster that would serve all paths if it lost its data. It cannot check the nodes that are down.
+// checkNodes rejects a cluster that would serve all paths if it lost its data. It cannot check the nodes that are down.
 func (c *cluster) checkNodes(ctx context.Context) error {
 	state, err := c.admin.Cluster(ctx)
 	for _, n := range state.Nodes {
 		if n.Status != nil && n.Status.Federation != c.table.Federation {
-			return refuse("node %s of cluster %s lacks the option federation: %s, which protects the others if the cluster loses its data: "+
+			return reject("node %s of cluster %s lacks the option federation: %s, which protects the others if the cluster loses its data: "+
 				"set it on all nodes, and restart them one by one", n.Node, c.name, c.table.Federation)
 		}
 	}

@@ -54,7 +54,7 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 	return c.name, o.Sync(ctx, opts)
 }
 
-// examine refuses a cluster that must not be added. It sets the cluster's name.
+// examine rejects a cluster that must not be added. It sets the cluster's name.
 func (o *Operator) examine(ctx context.Context, c *cluster) error {
 	if err := c.fetch(ctx, o.federation); err != nil {
 		return err
@@ -66,10 +66,10 @@ func (o *Operator) examine(ctx context.Context, c *cluster) error {
 			continue
 		}
 		if m.Name == c.name && m.Table.Self().Epoch != c.table.Self().Epoch {
-			return refuse("another cluster named %s still runs at %q: stop it, or give the new one another name", c.name, m.Addresses)
+			return reject("another cluster named %s still runs at %q: stop it, or give the new one another name", c.name, m.Addresses)
 		}
 		if node, shared := sharedNode(m, c); shared && m.Name != c.name {
-			return refuse("clusters %s and %s both have a node %s, whose certificate would fit both: rename one", m.Name, c.name, node)
+			return reject("clusters %s and %s both have a node %s, whose certificate would fit both: rename one", m.Name, c.name, node)
 		}
 	}
 	if _, known := o.known.Find(c.name); known {
@@ -81,7 +81,7 @@ func (o *Operator) examine(ctx context.Context, c *cluster) error {
 	// Add ends with a sync, which would let a wiped cluster grant locks before its operator has waited for the old holders.
 	for _, m := range s.Clusters {
 		if m.Err == nil && !m.Table.Confirmed {
-			return refuse("cluster %s is not confirmed, and adding %s would confirm it: if it has lost data, "+
+			return reject("cluster %s is not confirmed, and adding %s would confirm it: if it has lost data, "+
 				"wait until its old holders have stopped; then run `lockstep routes sync`, and add %[2]s", m.Name, c.name)
 		}
 	}
@@ -90,7 +90,7 @@ func (o *Operator) examine(ctx context.Context, c *cluster) error {
 	case err != nil:
 		return c.wrap(err)
 	case len(c.table.Routes) > 0 || status.Locks > 0:
-		return refuse("cluster %s has routes, locks or values of its own, which it would lose: add an empty cluster", c.name)
+		return reject("cluster %s has routes, locks or values of its own, which it would lose: add an empty cluster", c.name)
 	}
 	return nil
 }
@@ -127,11 +127,11 @@ func (o *Operator) Remove(ctx context.Context, name, heir string, opts MoveOptio
 	heirs := slices.DeleteFunc(s.active(), func(other string) bool { return other == name })
 	switch {
 	case len(heirs) == 0:
-		return refuse("%s is the last cluster of the federation, and cannot be removed", name)
+		return reject("%s is the last cluster of the federation, and cannot be removed", name)
 	case heir == "":
 		heir = heirs[0]
 	case !slices.Contains(heirs, heir):
-		return refuse("%s cannot take the ranges of %s: choose one of %q", heir, name, heirs)
+		return reject("%s cannot take the ranges of %s: choose one of %q", heir, name, heirs)
 	}
 	if opts.DryRun {
 		return o.moveAll(ctx, evacuation(s.Routes, name, heir, heirs), opts)
@@ -163,7 +163,7 @@ func (o *Operator) enter(ctx context.Context, name string, state routes.State) e
 	}
 	for _, other := range names {
 		if state == routes.Removed && len(o.clusters[other].table.Routes.OwnedBy(name)) > 0 {
-			return refuse("cluster %s still routes ranges to %s: try again", other, name)
+			return reject("cluster %s still routes ranges to %s: try again", other, name)
 		}
 	}
 	o.advance(entry)

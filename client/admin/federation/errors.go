@@ -53,6 +53,6 @@ func needsPerson(locks []client.LockInfo) (path string, found bool) {
 	return "", false
 }
 
-func refuse(format string, args ...any) error {
+func reject(format string, args ...any) error {
 	return &client.Error{Err: client.ErrInvalid, Reason: client.ReasonRoutes, Detail: fmt.Sprintf(format, args...)}
 }

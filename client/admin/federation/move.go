@@ -60,7 +60,7 @@ type Phase string
 const (
 	// PhaseChecked: the target is fit for the range.
 	PhaseChecked Phase = "checked"
-	// PhaseDraining: the source refuses new requests. It is reported each time that the source has been asked whether it is idle.
+	// PhaseDraining: the source rejects new requests. It is reported each time that the source has been asked whether it is idle.
 	PhaseDraining Phase = "draining"
 	// PhaseCopying is reported before each page of values.
 	PhaseCopying Phase = "copying"
@@ -82,7 +82,7 @@ const (
 // pause for five more seconds. It may also be left without an owner, until the next Move or Sync.
 func (o *Operator) Move(ctx context.Context, r routes.Range, to string, opts MoveOptions) error {
 	if err := r.Validate(); err != nil {
-		return refuse("%v", err)
+		return reject("%v", err)
 	}
 	if err := o.begin(ctx); err != nil {
 		return err
@@ -159,7 +159,7 @@ func (o *Operator) moveRange(ctx context.Context, r routes.Range, to string, opt
 			return nil
 		}
 		if left[0].Range.First < done {
-			return refuse("another mover has taken %v from cluster %s again: see `lockstep routes`", left[0].Range, to)
+			return reject("another mover has taken %v from cluster %s again: see `lockstep routes`", left[0].Range, to)
 		}
 		if !slices.Contains(involved, left[0].From) {
 			involved = append(involved, left[0].From)

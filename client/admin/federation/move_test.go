@@ -163,9 +163,9 @@ func TestInterruptedMoveLeavesAnOwnerAndNoDrain(t *testing.T) {
 	}
 }
 
-func TestMoveRefusesBeforeItPausesAnything(t *testing.T) {
+func TestMoveRejectsBeforeItPausesAnything(t *testing.T) {
 	for want, prepare := range map[string]func(t *testing.T, b *bed){
-		"different rights": func(t *testing.T, b *bed) {
+		"different permissions": func(t *testing.T, b *bed) {
 			list := admin.ACL{Quotas: []admin.Quota{{Principal: "app", Locks: 1}}}
 			require.NoError(t, admin.New(b.at("b")).SetACL(t.Context(), list, 0, false))
 		},

@@ -29,7 +29,7 @@ type Operator struct {
 	known      routes.Clusters
 }
 
-// cluster is the connection to one cluster, with its last answer.
+// cluster is the connection to one cluster, with its last response.
 type cluster struct {
 	name       string
 	client     *client.Cluster
@@ -79,7 +79,7 @@ func (o *Operator) connect(name string) (*cluster, error) {
 		return c, nil
 	}
 	if !known && name != o.home.Name() {
-		return nil, refuse("federation %s has no cluster %q: its clusters are %q", o.federation, name, o.known.Names())
+		return nil, reject("federation %s has no cluster %q: its clusters are %q", o.federation, name, o.known.Names())
 	}
 	c, err := o.dial(name, entry.Addresses)
 	if err != nil {
@@ -105,20 +105,20 @@ func (c *cluster) fetch(ctx context.Context, federation string) error {
 	case err != nil:
 		return c.wrap(err)
 	case table == nil && federation == "":
-		return refuse("cluster %s belongs to no federation: begin with `lockstep routes init`", c.client.Name())
+		return reject("cluster %s belongs to no federation: begin with `lockstep routes init`", c.client.Name())
 	case table == nil:
-		return refuse("cluster %s has no routes, and serves every path: restart its nodes with the option federation: %s",
+		return reject("cluster %s has no routes, and serves every path: restart its nodes with the option federation: %s",
 			c.client.Name(), federation)
 	case federation != "" && table.Federation != federation:
-		return refuse("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, federation)
+		return reject("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, federation)
 	case table.Cluster != c.client.Name():
-		return refuse("cluster %s has the data of cluster %s: restore a backup under its own name", c.client.Name(), table.Cluster)
+		return reject("cluster %s has the data of cluster %s: restore a backup under its own name", c.client.Name(), table.Cluster)
 	}
 	c.table, c.drain = table, drain
 	return nil
 }
 
-// learn notes what a cluster's last answer says of the clusters.
+// learn notes what a cluster's last response says of the clusters.
 func (o *Operator) learn(c *cluster) {
 	o.federation = c.table.Federation
 	o.known = o.known.Merge(c.table.Clusters...)
@@ -156,7 +156,7 @@ type Status struct {
 	Clusters []Member
 }
 
-// Member is a cluster with its answer.
+// Member is a cluster with its response.
 type Member struct {
 	routes.Cluster
 	// Err says why the cluster has not answered. The other fields are then zero.

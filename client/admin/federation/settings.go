@@ -16,7 +16,7 @@ import (
 const compareAndCopy = "compare `lockstep acl`, `passwords` and `policy` with --cluster, " +
 	"and copy from the cluster that is right with `lockstep routes sync --from CLUSTER`"
 
-// settings is what each cluster stores for itself, and all must have alike: rights, quotas, revocations, passwords and rules.
+// settings is what each cluster stores for itself, and all must have alike: permissions, quotas, revocations, passwords and rules.
 type settings struct {
 	access *admin.Access
 	rules  []client.Rules
@@ -50,7 +50,7 @@ func (s settings) differences(other settings) (parts []string) {
 			parts = append(parts, part)
 		}
 	}
-	note("rights", slices.Equal(s.access.Rules, other.access.Rules))
+	note("permissions", slices.Equal(s.access.Rules, other.access.Rules))
 	note("quotas", slices.Equal(s.access.Quotas, other.access.Quotas))
 	note("revoked certificates", reflect.DeepEqual(s.access.Revoked, other.access.Revoked))
 	note("passwords", reflect.DeepEqual(s.access.Passwords, other.access.Passwords))
@@ -62,7 +62,7 @@ func (s settings) differences(other settings) (parts []string) {
 type Difference struct {
 	Cluster string `json:"cluster"`
 	From    string `json:"from"`
-	// In has some of "rights", "quotas", "revoked certificates", "passwords" and "rules".
+	// In has some of "permissions", "quotas", "revoked certificates", "passwords" and "rules".
 	In []string `json:"in"`
 }
 
@@ -96,7 +96,7 @@ func (o *Operator) copyToAll(ctx context.Context, s *Status, opts SyncOptions) e
 		return err
 	}
 	if table := sources[0].table; len(table.Routes) == 0 || !table.Confirmed && len(s.Routes) > 0 {
-		return refuse("cluster %s is new, wiped or restored, so its rights may be out of date: copy those of another cluster", opts.From)
+		return reject("cluster %s is new, wiped or restored, so its permissions may be out of date: copy those of another cluster", opts.From)
 	}
 	var failed error
 	for _, m := range s.Clusters {
@@ -107,7 +107,7 @@ func (o *Operator) copyToAll(ctx context.Context, s *Status, opts SyncOptions) e
 	return failed
 }
 
-// copyToEmpty gives settings to the clusters that have never had routes. A wiped cluster has no rights, and would let everybody do
+// copyToEmpty gives settings to the clusters that have never had routes. A wiped cluster has no permissions, and would let everybody do
 // everything in the ranges of its predecessor. At least one cluster must have routes.
 func (o *Operator) copyToEmpty(ctx context.Context, all []*cluster, opts SyncOptions) error {
 	source := all[slices.IndexFunc(all, func(c *cluster) bool { return len(c.table.Routes) > 0 })]
@@ -133,7 +133,7 @@ func (c *cluster) checkRestored(ctx context.Context, all []*cluster) error {
 	if err != nil {
 		return c.wrap(err)
 	}
-	var refusal error
+	var rejection error
 	for _, other := range all {
 		if !other.table.Confirmed {
 			continue
@@ -146,10 +146,10 @@ func (c *cluster) checkRestored(ctx context.Context, all []*cluster) error {
 		if len(parts) == 0 {
 			return nil
 		}
-		refusal = refuse("cluster %s was restored with other %s than %s has, so it was not confirmed: "+
+		rejection = reject("cluster %s was restored with other %s than %s has, so it was not confirmed: "+
 			"`lockstep routes sync --from %[3]s` replaces them", c.name, strings.Join(parts, ", "), other.name)
 	}
-	return refusal
+	return rejection
 }
 
 func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOptions) error {
@@ -167,8 +167,8 @@ func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOp
 		return nil
 	}
 	if len(wanted.access.Rules) == 0 && len(have.access.Rules) > 0 {
-		return refuse("cluster %s has no rights, so a copy would let everybody do everything in %s: "+
-			"first give both the same rights with `lockstep acl load`", source.name, c.name)
+		return reject("cluster %s has no permissions, so a copy would let everybody do everything in %s: "+
+			"first give both the same permissions with `lockstep acl load`", source.name, c.name)
 	}
 	if !reflect.DeepEqual(have.access.ACL, wanted.access.ACL) {
 		// The caller is an operator under this list, also if that revokes its earlier certificates.

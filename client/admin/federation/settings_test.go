@@ -16,7 +16,8 @@ func (b *bed) configure(cluster, namespace string) string {
 	ctx, a := b.t.Context(), admin.New(b.at(cluster))
 	require.NoError(b.t, a.SetACL(ctx, admin.ACL{
 		Rules: []admin.AccessRule{
-			{Principal: "ann", Path: namespace, Rights: admin.RightRead}, {Principal: "operator", Path: "/", Rights: admin.RightAdmin},
+			{Principal: "ann", Path: namespace, Permissions: admin.PermissionRead},
+			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
 		},
 		Quotas:  []admin.Quota{{Namespace: namespace, Locks: 7}},
 		Revoked: []admin.RevokedCertificate{{Serial: cluster + "1"}},
@@ -41,7 +42,7 @@ func TestSyncCopiesSettings(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		id := b.configure("a", "/orders")
 		b.configure("b", "/other")
-		all := []string{"rights", "quotas", "revoked certificates", "passwords", "rules"}
+		all := []string{"permissions", "quotas", "revoked certificates", "passwords", "rules"}
 		require.Equal(t, []federation.Difference{{Cluster: "b", From: "a", In: all}, {Cluster: "c", From: "a", In: all}}, b.differences())
 		require.ErrorContains(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "c"}), "would let everybody do everything")
 
@@ -70,7 +71,7 @@ func TestAddedClusterGetsSettings(t *testing.T) {
 	})
 }
 
-func TestPartOfTheRightsIsNotCopied(t *testing.T) {
+func TestPartOfThePermissionsIsNotCopied(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.configure("a", "/orders")
 		ann, _ := b.Clusters["b"].ConnectAs(t, "ann")
@@ -85,7 +86,7 @@ func TestOutdatedSettingsDoNotComeBack(t *testing.T) {
 		require.NoError(t, b.Operator.Remove(t.Context(), "c", "", federation.MoveOptions{}))
 		b.Clusters["b"].Restore(b.Clusters["b"].Backup())
 		b.configure("a", "/orders")
-		require.ErrorContains(t, b.sync("a"), "cluster b was restored with other rights")
+		require.ErrorContains(t, b.sync("a"), "cluster b was restored with other permissions")
 
 		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}))
 		_, err := b.Operator.Add(t.Context(), b.Clusters["c"].Addresses(), federation.SyncOptions{})

@@ -12,7 +12,7 @@ import (
 // the namespace itself has no lock and no value, and the locks of one request must have the same slot.
 func (o *Operator) Spread(ctx context.Context, namespace string) error {
 	if err := (routes.Range{Prefix: namespace, Slots: routes.Slots}).Validate(); err != nil {
-		return refuse("%v", err)
+		return reject("%v", err)
 	}
 	s, err := o.Status(ctx)
 	if err != nil {
@@ -42,7 +42,7 @@ func (o *Operator) Balance(ctx context.Context, namespace string, opts MoveOptio
 		return !s.Routes.IsSpread(prefix) || namespace != "" && prefix != namespace
 	})
 	if len(spread) == 0 || len(s.active()) == 0 {
-		return refuse("there are no slots to balance: first run `lockstep routes spread %s`", cmp.Or(namespace, "NAMESPACE"))
+		return reject("there are no slots to balance: first run `lockstep routes spread %s`", cmp.Or(namespace, "NAMESPACE"))
 	}
 	var moves []routes.Route
 	for _, prefix := range spread {

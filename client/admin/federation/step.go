@@ -94,7 +94,7 @@ func (m *move) prepare(ctx context.Context) (digest uint64, err error) {
 		return 0, m.target.wrap(err)
 	}
 	if copied.Served {
-		return 0, refuse("cluster %s was restored meanwhile, or another mover was faster: see `lockstep routes`", m.To)
+		return 0, reject("cluster %s was restored meanwhile, or another mover was faster: see `lockstep routes`", m.To)
 	}
 	m.opts.report(m.Step, PhaseCopied)
 	return copied.Digest, context.Cause(ctx)
@@ -102,7 +102,7 @@ func (m *move) prepare(ctx context.Context) (digest uint64, err error) {
 
 // commit gives the range away, and tells the target.
 func (m *move) commit(ctx context.Context, digest uint64) error {
-	err := m.source.wrap(m.source.admin.GiveRange(ctx, m.drain, digest))
+	err := m.source.wrap(m.source.admin.TransferRange(ctx, m.drain, digest))
 	if errors.Is(err, client.ReasonRoutes) {
 		return err
 	}
@@ -142,10 +142,10 @@ func (m *move) endDrain(ctx context.Context) {
 	_, _ = m.source.admin.Drain(ctx, m.drain, 0) // otherwise it lapses
 }
 
-// checkDrain refuses an answer of the source from after the drain.
+// checkDrain rejects a response of the source from after the drain.
 func (m *move) checkDrain(state admin.RangeState) error {
 	if state.Drain != m.drain.Number {
-		return refuse("the drain of %v has ended, because this mover was too slow or another one was at work: move again", m.Range)
+		return reject("the drain of %v has ended, because this mover was too slow or another one was at work: move again", m.Range)
 	}
 	return nil
 }

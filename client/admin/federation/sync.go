@@ -30,7 +30,7 @@ func (o *Operator) agree(ctx context.Context, names []string) ([]*cluster, error
 			}
 		}
 	}
-	return nil, refuse("somebody else keeps changing the clusters: try again")
+	return nil, reject("somebody else keeps changing the clusters: try again")
 }
 
 // merge returns the merge of the clusters' last tables, which agree.
@@ -54,7 +54,7 @@ func (o *Operator) exchange(ctx context.Context, names ...string) error {
 		}
 		for _, c := range all {
 			if !c.table.Confirmed {
-				return refuse("cluster %s is new, wiped or restored, and not confirmed yet: run `lockstep routes sync`", c.name)
+				return reject("cluster %s is new, wiped or restored, and not confirmed yet: run `lockstep routes sync`", c.name)
 			}
 		}
 		merged := merge(all)
@@ -76,7 +76,7 @@ type SyncOptions struct {
 	// Clusters names all clusters of the federation. Sync needs it if no cluster is confirmed, because a backup does not know those
 	// that were added later. If one is missing, two clusters may serve one path.
 	Clusters []string
-	// From names a cluster whose rights, quotas, revocations, passwords and rules replace those of all others. If it is empty, only new
+	// From names a cluster whose permissions, quotas, revocations, passwords and rules replace those of all others. If it is empty, only new
 	// and wiped clusters get those of another.
 	From string
 	// Copied, if not nil, is called for each difference that was removed.
@@ -160,12 +160,12 @@ func (o *Operator) confirm(ctx context.Context, opts SyncOptions) error {
 	unconfirmed := slices.DeleteFunc(slices.Clone(all), func(c *cluster) bool { return c.table.Confirmed })
 	switch {
 	case !slices.Equal(names, merged.Clusters.Names()):
-		return refuse("a cluster was added or removed meanwhile: try again")
+		return reject("a cluster was added or removed meanwhile: try again")
 	case len(merged.Routes) == 0:
-		return refuse("cluster %s knows no routes: run `lockstep routes add` with its address at another cluster, "+
+		return reject("cluster %s knows no routes: run `lockstep routes add` with its address at another cluster, "+
 			"or `lockstep routes init` if it is the first", merged.Cluster)
 	case len(unconfirmed) == len(names) && !slices.Equal(names, slices.Sorted(slices.Values(opts.Clusters))):
-		return refuse("all of %q were restored, and their backups do not know clusters that were added later: "+
+		return reject("all of %q were restored, and their backups do not know clusters that were added later: "+
 			"run `lockstep routes sync` at such a cluster, or list all clusters with --clusters", names)
 	}
 	if err := o.copyToEmpty(ctx, all, opts); err != nil {

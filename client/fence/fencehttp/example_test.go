@@ -10,7 +10,7 @@ import (
 	"lockstep/client/fence/fencehttp"
 )
 
-// A server accepts writes from the holder of the lock, and refuses a late one.
+// A server accepts writes from the holder of the lock, and rejects a late one.
 func Example() {
 	orders := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { fmt.Println("written") })
 	guard := fence.New(new(fence.Memory))

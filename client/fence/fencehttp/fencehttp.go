@@ -1,5 +1,5 @@
 // Package fencehttp fences writes over HTTP. The holder of a lock sends its token and floor in a
-// header, and a middleware in front of the protected resource refuses writes of previous holders.
+// header, and a middleware in front of the protected resource rejects writes of previous holders.
 // See package fence for what that promises.
 //
 //	Fence: 34 33
@@ -31,7 +31,7 @@ func Set(h http.Header, token, floor client.Token) {
 
 // Handler passes a request to next if its writer may still write. Like [fence.Guard.Do], it
 // serialises the writes to a resource, and only covers writers that use this guard. Requests that
-// only read (GET, HEAD, OPTIONS, TRACE) need no header. Handler refuses other requests with status
+// only read (GET, HEAD, OPTIONS, TRACE) need no header. Handler rejects other requests with status
 //
 //   - 428 if the header is missing,
 //   - 400 if the header is not a token and a floor, or resource returns an empty name,

@@ -67,10 +67,10 @@ func Parse(expression, zone string, now time.Time) (*Schedule, error) {
 	return s, nil
 }
 
-// checkClockChanges refuses a time of day that is skipped or repeated. Schedulers disagree about when such a job starts, and how often.
+// checkClockChanges rejects a time of day that is skipped or repeated. Schedulers disagree about when such a job starts, and how often.
 func (s *Schedule) checkClockChanges(now time.Time) error {
 	if s.spec.Hour&allHours == allHours {
-		return nil // every hour that really passes has its ticks
+		return nil // every hour that really passes has its runs
 	}
 	wall := s.spec
 	wall.Location = time.UTC
@@ -102,7 +102,7 @@ func (s *Schedule) checkClockChanges(now time.Time) error {
 // Next returns the first scheduled time after t.
 func (s *Schedule) Next(t time.Time) time.Time { return s.spec.Next(t) }
 
-// Nearest returns the scheduled time that is nearest to t, and of two such times the earlier one. Hosts therefore agree on a tick if
+// Nearest returns the scheduled time that is nearest to t, and of two such times the earlier one. Hosts therefore agree on a run ID if
 // they are early or late by less than half the time to its neighbor.
 func (s *Schedule) Nearest(t time.Time) time.Time {
 	next := s.Next(t)
@@ -113,5 +113,5 @@ func (s *Schedule) Nearest(t time.Time) time.Time {
 	return next
 }
 
-// ID returns the ID of the tick at a scheduled time, such as "2027-01-31T02:00:00Z".
-func ID(tick time.Time) string { return tick.UTC().Format(time.RFC3339) }
+// ID returns the run ID for a scheduled time, such as "2027-01-31T02:00:00Z".
+func ID(at time.Time) string { return at.UTC().Format(time.RFC3339) }

@@ -45,13 +45,13 @@ func TestHostsAgreeOnEachTickOfAYear(t *testing.T) {
 			s, err := schedule.Parse(expression, zone, newYear)
 			require.NoError(t, err)
 			ids := map[string]bool{}
-			for tick := s.Next(newYear); tick.Year() == 2027; tick = s.Next(tick) {
-				next := s.Next(tick)
-				skew := next.Sub(tick)/2 - time.Millisecond
-				require.Equal(t, tick, s.Nearest(tick))
-				require.Equal(t, tick, s.Nearest(tick.Add(skew)))
+			for at := s.Next(newYear); at.Year() == 2027; at = s.Next(at) {
+				next := s.Next(at)
+				skew := next.Sub(at)/2 - time.Millisecond
+				require.Equal(t, at, s.Nearest(at))
+				require.Equal(t, at, s.Nearest(at.Add(skew)))
 				require.Equal(t, next, s.Nearest(next.Add(-skew)))
-				ids[schedule.ID(tick)] = true
+				ids[schedule.ID(at)] = true
 			}
 			assert.Equal(t, want, len(ids), "%s in %s", expression, zone)
 		}
@@ -64,8 +64,8 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, expression string) {
 		if s, err := schedule.Parse(expression, "Europe/Berlin", newYear); err == nil {
-			tick := s.Nearest(newYear)
-			require.Equal(t, tick, s.Next(tick.Add(-time.Second)))
+			at := s.Nearest(newYear)
+			require.Equal(t, at, s.Next(at.Add(-time.Second)))
 		}
 	})
 }

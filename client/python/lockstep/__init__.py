@@ -9,7 +9,7 @@
 from ._client import Client
 from ._config import Config
 from ._errors import (
-    Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Refused, TickRefused, Unavailable, ValueChanged,
+    Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Rejected, RunRejected, Unavailable, ValueChanged,
 )
 from ._grant import Grant, Lost
 from ._holding import Fence
@@ -22,7 +22,7 @@ from ._watch import Watch
 
 __all__ = [
     "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "Error", "Event", "Exhausted", "Fence", "Grant", "Leader", "Lease",
-    "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "RateLimiter", "Refused", "TickRefused", "Unavailable", "Value",
+    "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "RateLimiter", "Rejected", "RunRejected", "Unavailable", "Value",
     "ValueChanged", "Watch", "client", "current_grant", "lock",
 ]
 

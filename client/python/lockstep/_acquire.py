@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from . import _native, _reads
 from ._claim import Claim
 from ._clock import HOLD_FACTOR, Span, now
-from ._errors import Deadlock, Error, NotAcquired, Refused, Unavailable
+from ._errors import Deadlock, Error, NotAcquired, Rejected, Unavailable
 from ._holding import Holding
 from ._host import current_task
 from ._http import Json
@@ -53,7 +53,7 @@ class SessionClaim(Claim):
 
     def wait_deadline(self) -> float:
         deadline, owner = super().wait_deadline(), self.owner
-        if owner and not self.holding.queued and not self.target.refusal:  # it may be behind thousands of other requests of this process
+        if owner and not self.holding.queued and not self.target.rejection:  # it may be behind thousands of other requests of this process
             return max(deadline, min(owner.session.answered_at + 1, deadline + self.core.timeout))
         return deadline
 
@@ -94,7 +94,7 @@ class SessionClaim(Claim):
         if not await self._choose_cluster(related):
             return False
         if self._attempt_began == self.began:
-            self.core.refuse_in_outage(self.target.link, self.terms.wait)
+            self.core.reject_in_outage(self.target.link, self.terms.wait)
         self._refuse_to_block_the_holder(related)
         owner = self._choose_owner(related)
         if not self._is_free(owner):
@@ -102,7 +102,7 @@ class SessionClaim(Claim):
             return False  # the enclosing claims may have ended meanwhile
         session = owner.session
         if (self.terms.margin or 0) > session.ttl / 2:
-            raise Refused(f"the margin exceeds half of the TTL of the outer lock, which is {session.ttl:g} s: lengthen that", "invalid")
+            raise Rejected(f"the margin exceeds half of the TTL of the outer lock, which is {session.ttl:g} s: lengthen that", "invalid")
         self._join(owner, Holding(self.terms.paths, owner.number, lambda: session.validity.left()))
         holding = self.holding
         holding.trace_header = self.terms.trace_header
@@ -142,14 +142,15 @@ class SessionClaim(Claim):
         if not related and target.is_outdated():
             return False
         where = f"this call runs under {outer.terms.paths[0]} of cluster {outer.target.link.cluster}"
-        raise Refused(f"{where}, and no cluster would see a deadlock with cluster {target.link.cluster}: limit it with `wait`", "apart")
+        why = f"no cluster would see a deadlock with cluster {target.link.cluster}"
+        raise Rejected(f"{where}, and {why}: limit it with `wait`", "cross_shard")
 
-    async def _follow_move(self, refusal: Error, related: set[SessionClaim]) -> None:
-        if refusal.reason == "moved" and related and len(self.terms.paths) > 1:
-            raise Refused("the locks belong to different clusters: request them one by one", "apart")
+    async def _follow_move(self, rejection: Error, related: set[SessionClaim]) -> None:
+        if rejection.reason == "moved" and related and len(self.terms.paths) > 1:
+            raise Rejected("the locks belong to different clusters: request them one by one", "cross_shard")
         self._attempt_began = now()
         await self.give_back()
-        await self.target.redirect(refusal)
+        await self.target.redirect(rejection)
 
     def _abandon(self, owner: Owner) -> None:
         """Withdraws the request in the background, because its cluster may never answer. Nobody else uses the owner."""
@@ -296,7 +297,7 @@ class SessionClaim(Claim):
         await self.holding.changed.wait(min(seconds, self._report_at - now()))
 
     async def _report(self) -> None:
-        moving = self.target.refusal and not self.holding.queued
+        moving = self.target.rejection and not self.holding.queued
         holders = f"; {self.target.unavailable()}" if moving else await self._name_holders(2)
         self.core.warn(self.host, f"still waiting for {', '.join(self.terms.paths)} after {now() - self.began:.0f} s{holders}")
 
@@ -341,7 +342,7 @@ class SessionClaim(Claim):
     async def extend(self, seconds: float, wanted: Callable[[], bool]) -> None:
         holding, owner, hold = self.holding, self.owner, Span(seconds * HOLD_FACTOR)
         if not owner:
-            raise Refused("the lock has ended", "not_holder")
+            raise Rejected("the lock has ended", "not_holder")
         for path in holding.paths:
             await owner.session.send("LockService/Extend", {**self._names(path), "holdNs": round(seconds * 1e9)}, wanted)
         if hold.left() > holding.hold_left():

@@ -56,7 +56,7 @@ class Claim(Call[None]):
 
     async def set_value(self, data: bytes, wanted: Callable[[], bool], *, until_released: bool) -> int:
         path = self.terms.paths[0]
-        fence = {"token": self.holding.fences[path].token, "goesWithGrant": until_released and bool(data)}
+        fence = {"token": self.holding.fences[path].token, "ephemeral": until_released and bool(data)}
         return await set_value(self.session(), path, data, fence, wanted)
 
     def heard_at(self) -> float:
@@ -96,7 +96,7 @@ class Claim(Call[None]):
         elif holding.must_stop:
             self.lose(*holding.must_stop)
         elif left <= self.margin and holding.hold_left() <= self.margin:
-            self.lose("its longest hold is over", "hold_ended")
+            self.lose("its longest hold is over", "hold_expired")
         elif left <= self.margin:
             self.lose("it could not be extended in time", "not_extended")
         return self.loss() or (self._error("it was released", "released") if self.given_up else None)
@@ -150,7 +150,7 @@ class Claim(Call[None]):
             self.given_up = True
         if not self.given_up:
             self.granted = True
-            self.target.refusal = None
+            self.target.rejection = None
             self.done.set()
             await self._keep()
         self.giving_back = True

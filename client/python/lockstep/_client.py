@@ -159,22 +159,22 @@ class Client:
         return lock
 
     def once(
-        self, path: str, tick: str, job: Callable[[Grant], object], *,
+        self, path: str, run_id: str, job: Callable[[Grant], object], *,
         retry: bool = False, wait: Seconds | None = None, ttl: Seconds | None = None, hold: Seconds | None = None,
     ) -> bool:
-        """Calls `job(grant)` under the lock and returns True, or returns False if the tick is done already.
+        """Calls `job(grant)` under the lock and returns True, or returns False if the run is done already.
 
-        The lock's value records the last 32 ticks. A tick has 1 to 80 printable ASCII characters, and no space. If it has failed or was
-        never finished, this raises TickRefused, or runs it again with `retry`. The other options are those of `lock`.
+        The lock's value records the last 32 run IDs. A run ID has 1 to 80 printable ASCII characters, and no space. If it has failed or was
+        never finished, this raises RunRejected, or runs it again with `retry`. The other options are those of `lock`.
         """
-        return _once.run(self, self.lock(path, wait=wait, ttl=ttl, hold=hold), tick, job, retry)
+        return _once.run(self, self.lock(path, wait=wait, ttl=ttl, hold=hold), run_id, job, retry)
 
     async def once_async(
-        self, path: str, tick: str, job: Callable[[Grant], Awaitable[object]], *,
+        self, path: str, run_id: str, job: Callable[[Grant], Awaitable[object]], *,
         retry: bool = False, wait: Seconds | None = None, ttl: Seconds | None = None, hold: Seconds | None = None,
     ) -> bool:
         """Is `once` for asyncio. A loss of the lock cancels the job."""
-        return await _once.run_async(self, self.lock(path, wait=wait, ttl=ttl, hold=hold), tick, job, retry)
+        return await _once.run_async(self, self.lock(path, wait=wait, ttl=ttl, hold=hold), run_id, job, retry)
 
     def rate_limiter(self, path: str, limit: int, window: Seconds) -> RateLimiter:
         """Returns a limiter that gives all processes together at most `limit` permits in any `window`, of 0.1 seconds to a week."""

@@ -81,7 +81,7 @@ class Core:
             raise Closed("the client is closed", "closed")
         self.loop.call(lambda: self.loop.spawn(task()))
 
-    def refuse_in_outage(self, link: Link, wait: float) -> None:
+    def reject_in_outage(self, link: Link, wait: float) -> None:
         """Raises Unavailable for a request with a limit while the circuit breaker is open."""
         if wait < math.inf and self._circuit_breaker and link.breaker.is_open:
             raise Unavailable(f"the service is down, and the circuit breaker is open: {link.describe()}", "circuit_open")

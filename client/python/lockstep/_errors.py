@@ -25,15 +25,15 @@ class LockLost(Error):
     """The program must not rely on the lock any longer."""
 
 
-class TickRefused(Error):
+class RunRejected(Error):
     """The record of `once` forbids the run. The reason is "unfinished", "failed", "too_old" or "no_record"."""
 
 
-class Refused(Error):
-    """The service has refused the request."""
+class Rejected(Error):
+    """The service has rejected the request."""
 
 
-class NotAcquired(Refused):
+class NotAcquired(Rejected):
     """Others have the lock, and the wait is over. A later attempt may succeed."""
 
 
@@ -41,25 +41,25 @@ class Deadlock(NotAcquired):
     """The request would wait forever: for its own caller, or for others that wait for the caller."""
 
 
-class ValueChanged(Refused):
+class ValueChanged(Rejected):
     """The value no longer has the version that the write expects."""
 
 
-class Denied(Refused):
-    """The credentials are not valid, or their principal lacks a right."""
+class Denied(Rejected):
+    """The credentials are not valid, or their principal lacks a permission."""
 
 
-class Exhausted(Refused):
+class Exhausted(Rejected):
     """The request exceeds a quota or a limit."""
 
 
 _BY_REASON: dict[str, type[Error]] = {
     "": Unavailable, "not_bound": Unavailable, "too_slow": Unavailable, "deadlock": Deadlock, "died": Deadlock, "version": ValueChanged,
-    "moved": Refused, "moving": Refused,
+    "moved": Rejected, "moving": Rejected,
 }
 _BY_CODE: dict[str, type[Error]] = {
     "unauthenticated": Denied, "permission_denied": Denied, "aborted": NotAcquired, "resource_exhausted": Exhausted,
-    "invalid_argument": Refused, "failed_precondition": Refused, "not_found": Refused,
+    "invalid_argument": Rejected, "failed_precondition": Rejected, "not_found": Rejected,
 }
 
 

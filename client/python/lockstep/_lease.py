@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from ._claim import Claim
 from ._clock import Span, now
 from ._core import Core
-from ._errors import Error, LockLost, Refused, Unavailable
+from ._errors import Error, LockLost, Rejected, Unavailable
 from ._holding import Holding
 from ._http import Json
 from ._link import RPC_TIMEOUT, Link
@@ -48,7 +48,7 @@ class LeaseRequest(Claim):
 
     def __init__(self, core: Core, terms: Terms, locks: list[Json] | None = None) -> None:
         super().__init__(core, terms)
-        core.refuse_in_outage(self.target.link, terms.wait)
+        core.reject_in_outage(self.target.link, terms.wait)
         self._locks = locks or [{"path": path, **terms.mode} for path in terms.paths]
         self.secret, self.kept = os.urandom(16).hex(), False
         self._sent = False
@@ -81,7 +81,7 @@ class LeaseRequest(Claim):
                     self._heard_at = now()
                 tries += 1
                 await link.back_off(tries)
-            except Refused as error:
+            except Rejected as error:
                 if error.reason in MOVES:
                     self._heard_at = now()
                     self._sent = tries > 0  # a copy without an answer may still arrive
@@ -129,7 +129,7 @@ class Adoption(Claim):
     async def obtain(self) -> None:
         try:
             answer = await self._find()
-        except Refused as error:
+        except Rejected as error:
             raise LockLost(str(error), error.reason) if error.reason in _ENDED else error from None
         for grant in answer, *answer.get("and", ()):
             self.holding.add(grant)

@@ -103,7 +103,7 @@ class Link:
                     connection.close()
 
     async def call(self, method: str, request: Json, wanted: Callable[[], bool], headers: str = "") -> Json:
-        """Repeats a request until it is answered or refused. It raises Unavailable once the answer is no longer wanted."""
+        """Repeats a request until it is answered or rejected. It raises Unavailable once the answer is no longer wanted."""
         tries = 0
         while True:
             async with self._slots:

@@ -10,7 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from ._clock import now
-from ._errors import NotAcquired, Refused
+from ._errors import NotAcquired, Rejected
 from ._lease import LeaseRequest
 from ._link import CONNECTIONS
 from ._terms import DAY, Seconds, Terms, check_paths, check_wait, seconds
@@ -73,7 +73,7 @@ class PermitRequest(LeaseRequest):
 class RateLimiter:
     """Hands out the permits of one rate. Threads, tasks and forked processes may share it.
 
-    Its methods raise Refused with the reason "permits" if others use the path with another rate.
+    Its methods raise Rejected with the reason "permits" if others use the path with another rate.
     """
 
     def __init__(self, client: Client, path: str, limit: int, window: Seconds) -> None:
@@ -116,11 +116,11 @@ class RateLimiter:
         request.core.submit(request, request.run)
         try:
             yield request
-        except Refused as error:
+        except Rejected as error:
             if error.reason != "permits":
                 raise
             problem = f"{self._path}: the path is in use with another rate than {self._limit} in {self._window:g} seconds"
-            raise Refused(f"{problem}: give all its users one rate, or give the new rate a new path", error.reason) from None
+            raise Rejected(f"{problem}: give all its users one rate, or give the new rate a new path", error.reason) from None
         request.keep()
 
 

@@ -82,7 +82,7 @@ async def name_holders(link: Link, paths: tuple[str, ...], wanted: Callable[[], 
     """Returns a clause about the first holder that is in the way, or nothing."""
     for path in (*paths[:4], paths[0].rpartition("/")[0]):
         found, party = await _explain(link, path, 1, wanted)
-        obstacles = [one for waiter in found.get("waiters", ()) for one in waiter.get("inTheWay", ())]
+        obstacles = [one for waiter in found.get("waiters", ()) for one in waiter.get("blockers", ())]
         for grant in (*found["lock"].get("holders", ()), *(one["holder"] for one in obstacles if "holder" in one)):
             holder = party(grant)
             return f"; {grant.get('path', path)} has been held for {holder.seconds:.0f} s by {holder.label or 'a process that has ended'}"

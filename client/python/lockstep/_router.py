@@ -22,7 +22,7 @@ T = TypeVar("T")
 Wanted = Callable[[], bool]
 
 MOVES = ("moved", "moving")
-"""After these refusals, a request has had no effect, and is made again."""
+"""After these rejections, a request has had no effect, and is made again."""
 _TABLE_LASTS = 60.0
 _ASK_AROUND_EVERY = 1.0
 _ASK_AROUND_IN_OUTAGE_EVERY = 10.0
@@ -117,7 +117,7 @@ class Target:
     def __init__(self, router: Router, path: str) -> None:
         self._router, self._path = router, path
         self.link = router.link_for(path)
-        self.refusal: Error | None = None
+        self.rejection: Error | None = None
         """Why the call has had to pause, if it has."""
         self._redirected = False
         self._pauses = 0
@@ -130,24 +130,24 @@ class Target:
         return self._router.link_for(self._path) is not self.link
 
     def unavailable(self) -> Unavailable:
-        refusal = self.refusal
-        if not refusal or self.link.breaker.is_suspicious:
+        rejection = self.rejection
+        if not rejection or self.link.breaker.is_suspicious:
             return Unavailable(self.link.describe())
-        if refusal.reason == "moving":
-            return Unavailable(str(refusal), "moving")
+        if rejection.reason == "moving":
+            return Unavailable(str(rejection), "moving")
         return Unavailable("no cluster serves the path at the moment: if that lasts, run `lockstep routes sync`", "moving")
 
-    async def redirect(self, refusal: Error) -> None:
+    async def redirect(self, rejection: Error) -> None:
         """Returns when the call should be made again. At the end of a move, two clusters name each other for a moment."""
         again = self._redirected
-        self._redirected = refusal.reason == "moved"
-        if refusal.reason == "moved":
-            self.link.log(logging.DEBUG, f"{self._path} has moved: {refusal}")
+        self._redirected = rejection.reason == "moved"
+        if rejection.reason == "moved":
+            self.link.log(logging.DEBUG, f"{self._path} has moved: {rejection}")
             if not self.is_outdated():
                 await self._router.fetch(self.link, replace=True)
             if self.is_outdated() and not again:
                 return
-        self.refusal = refusal
+        self.rejection = rejection
         self._pauses += 1
         if self._pauses > 2:  # the cluster may have lost its table
             self._router.ask_around(self.link)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ._clock import HOLD_FACTOR, Span, now
-from ._errors import ConfigError, Denied, Error, Refused, Unavailable, error_for
+from ._errors import ConfigError, Denied, Error, Rejected, Unavailable, error_for
 from ._holding import Holding
 from ._http import Json
 from ._link import CONNECTIONS, RPC_TIMEOUT, Link, Stream
@@ -21,12 +21,12 @@ _GRACE = 0.05  # of the TTL; clocks that are off by 1 % need 2 %
 _KEEPALIVE_MS = 500
 _MAX_HEARTBEAT_INTERVAL = 10.0
 _TICK = 0.25  # timers do not notice that the machine was suspended
-_GONE = ("session_unknown", "session_expired", "not_yours")
+_GONE = ("session_unknown", "session_expired", "wrong_credential")
 _WAIT_ENDS = {
     "wait_timed_out": ("aborted", "others held the lock until the wait was over", "timed_out"),
     "deadlock": ("aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"),
     "wounded": ("aborted", "an older request needs the lock first: release your locks, then try again", "deadlock"),
-    "forbidden": ("permission_denied", "your principal has lost the right to acquire it", "forbidden"),
+    "forbidden": ("permission_denied", "your principal has lost the permission to acquire it", "forbidden"),
 }
 
 
@@ -36,7 +36,7 @@ def _position(message: Json, field: str = "position") -> tuple[int, int]:
 
 
 def word(message: Json, field: str) -> str:
-    """Turns END_REASON_HOLD_ENDED into hold_ended."""
+    """Turns END_REASON_HOLD_EXPIRED into hold_expired."""
     return str(message.get(field, "")).split("_", 2)[-1].lower()
 
 
@@ -51,7 +51,7 @@ class Session:
         self.over = False
         self.holdings: set[Holding] = set()
         self.waiting = self.writing = 0
-        self._refusal: Error | None = None
+        self._rejection: Error | None = None
         self._header = ""
         self._changed, self._ended = Signal(), Signal()
         self._stream: Stream | None = None
@@ -81,8 +81,8 @@ class Session:
         async with self._turns[urgent]:
             while not self.over and (not self._header or self._sequence - self._acknowledged() >= _WINDOW):
                 await self._changed.wait()
-            if self._refusal:
-                raise type(self._refusal)(str(self._refusal), self._refusal.reason)
+            if self._rejection:
+                raise type(self._rejection)(str(self._rejection), self._rejection.reason)
             if self.over or not wanted():
                 raise Unavailable("the session has ended" if self.over else self.link.describe())
             sequence = self._sequence = self._sequence + 1
@@ -99,7 +99,7 @@ class Session:
     async def call(self, method: str, request: Json, wanted: Callable[[], bool], headers: str = "") -> Json:
         try:
             return await self.link.call(method, request, lambda: not self.over and wanted(), self._header + headers)
-        except Refused as error:
+        except Rejected as error:
             if error.reason not in _GONE:
                 raise
             self._expire()
@@ -147,7 +147,7 @@ class Session:
             while not holding.settled and not holding.queued:
                 await holding.changed.wait()
             if not holding.settled:
-                with suppress(Refused):  # the wait has ended, and the events tell how
+                with suppress(Rejected):  # the wait has ended, and the events tell how
                     answer = await self.insist("LockService/Cancel", {"target": holding.sequence})
                     if answer["cancelled"]["outcome"] == "OUTCOME_WITHDRAWN":
                         self._settle(holding)
@@ -157,7 +157,7 @@ class Session:
                 self._grants.pop(fence.token, None)
                 try:
                     await self.insist("LockService/Release", {"owner": holding.owner, "path": path, "token": fence.token})
-                except Refused:
+                except Rejected:
                     intact = False
         self.holdings.discard(holding)
         self.idle_since = now()
@@ -191,7 +191,7 @@ class Session:
         self.over = True
         for holding in self.holdings:
             holding.end("its session has ended", "session_expired")
-            self._settle(holding, self._refusal)
+            self._settle(holding, self._rejection)
         self.validity, self._heartbeat = Span(), None
         self._unanswered.clear()
         if self._stream:
@@ -209,7 +209,7 @@ class Session:
         try:
             opened = (await self.call("SessionService/OpenSession", request, lambda: True))["sessionOpened"]
         except Error as error:
-            self._refusal = None if isinstance(error, Unavailable) else error
+            self._rejection = None if isinstance(error, Unavailable) else error
             self._expire()
         if self.over:
             return
@@ -281,9 +281,9 @@ class Session:
                 await self.link.back_off(tries)
 
     def _apply(self, message: Json) -> None:
-        if "answer" in message:
-            self._apply_answer(message["answer"])
-            self._advance(max(_position(body) for body in message["answer"].values() if isinstance(body, dict)))
+        if "response" in message:
+            self._apply_answer(message["response"])
+            self._advance(max(_position(body) for body in message["response"].values() if isinstance(body, dict)))
         elif "sessionState" in message:
             self._apply_state(message["sessionState"])
             self._advance(_position(message["sessionState"]))
@@ -294,7 +294,7 @@ class Session:
 
     def _apply_answer(self, answer: Json) -> None:
         holding = self._asking.get(int(answer.get("sequence", 0)))
-        if not holding or "refusal" in answer:  # the response to the request tells a refusal
+        if not holding or "rejection" in answer:  # the response to the request tells a rejection
             return
         self._answered(holding.sequence)
         if "queued" in answer:
@@ -336,7 +336,7 @@ class Session:
         if state["session"].get("state") == "SESSION_STATE_KIND_EXPIRED":
             self._expire()
             return
-        for answer in state.get("answers", ()):
+        for answer in state.get("responses", ()):
             self._apply_answer(answer)
         grants = {int(held["grant"]["token"]): held["grant"] for held in state.get("grants", ())}
         for outcome in state.get("ended", ()):

@@ -16,7 +16,7 @@ from ._session import word
 _CONFIRM_MS = 3000  # the link checks the epoch after a shorter silence
 _REOPEN_AFTER = 6.0
 _MAX_BUFFER = 4096
-_REFUSALS = {"REASON_INVALID": "invalid_argument", "REASON_FORBIDDEN": "permission_denied", "REASON_QUOTA": "resource_exhausted"}
+_REJECTIONS = {"REASON_INVALID": "invalid_argument", "REASON_FORBIDDEN": "permission_denied", "REASON_QUOTA": "resource_exhausted"}
 
 Position = tuple[int, int]
 
@@ -230,7 +230,7 @@ class _Subscription:
     def _end(self, ended: Json) -> None:
         reason = ended.get("reason", "")
         if reason != "REASON_HISTORY_GONE":
-            raise error_for(_REFUSALS.get(reason, ""), ended.get("detail", ""), reason[len("REASON_") :].lower())
+            raise error_for(_REJECTIONS.get(reason, ""), ended.get("detail", ""), reason[len("REASON_") :].lower())
         for reader in list(self.readers):
             if reader.after and reader.after < _position(ended["oldest"]):
                 reader.after = None

@@ -9,7 +9,7 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from . import Client, ConfigError, Refused, Unavailable, client
+from . import Client, ConfigError, Rejected, Unavailable, client
 from ._core import cores
 
 _START_WITHIN = 60.0
@@ -50,7 +50,7 @@ class Cluster:
         claims = [claim for core in cores.copy() for claim in core.claims() if claim.granted and path in claim.terms.paths]
         holders = Client(data=self.data).explain(path).holders
         if not holders:
-            raise Refused(f"nobody holds {path}", "no_grant")
+            raise Rejected(f"nobody holds {path}", "no_grant")
         for holder in holders:
             self._command("release", path, "--force", "--now", f"--token={holder.token}", "--reason=a test").check_returncode()
         for claim in claims:

@@ -75,7 +75,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         self.assertRaises(ValueError, client.once, self.path, "a b", id)
         with self.assertRaises(KeyError):
             await client.once_async(self.path, "b", fail)
-        with self.assertRaisesRegex(lockstep.TickRefused, "has run and failed"):
+        with self.assertRaisesRegex(lockstep.RunRejected, "has failed"):
             await client.once_async(self.path, "b", fail)
 
     def test_once_after_a_loss(self) -> None:
@@ -84,7 +84,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
             command("lock", self.path, "--once", "b", "--", "true")
 
         self.program("lockstep.client.once(path, 'a', lambda _: os.kill(os.getpid(), 9), ttl=3)", -signal.SIGKILL)
-        self.assertRaisesRegex(lockstep.TickRefused, "never finished", client.once, self.path, "a", id)
+        self.assertRaisesRegex(lockstep.RunRejected, "never finished", client.once, self.path, "a", id)
         self.assertRaises(LockLost, client.once, self.path, "a", overtaken, retry=True)
         self.assertFalse(client.once(self.path, "b", id))
 
@@ -117,9 +117,9 @@ class Locks(unittest.IsolatedAsyncioTestCase):
     def test_exclusive(self) -> None:
         with lock(self.path) as first:
             for wait, reason in (0, "held"), (0.05, "timed_out"):
-                with self.assertRaises(NotAcquired) as refused:
+                with self.assertRaises(NotAcquired) as rejected:
                     lock(self.path, wait=wait, detached=True).acquire()
-                self.assertEqual(refused.exception.reason, reason)
+                self.assertEqual(rejected.exception.reason, reason)
         self.assertRaises(LockLost, first.check)
         self.assertEqual(first.remaining(), 0)
         with self.assertRaises(KeyError), lock(self.path, wait=0) as second:
@@ -142,7 +142,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
     def test_bad_requests(self) -> None:
         self.assertRaises(ValueError, lock, self.path, ttl=0)
         self.assertRaises(ValueError, lock, self.path, permits=2)
-        self.assertRaises(lockstep.Refused, lock("no/path").acquire)
+        self.assertRaises(lockstep.Rejected, lock("no/path").acquire)
         self.assertRaises(lockstep.Unavailable, lockstep.Client(endpoints=["127.0.0.1:1"], timeout=0.1).lock(self.path).acquire)
 
     def test_other_yaml(self) -> None:
@@ -244,7 +244,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
     def test_nested_ttl(self) -> None:
         with lock(self.path, ttl=600), lock(self.path + "-2") as unrelated:
             self.assertLess(unrelated.remaining(), 30)
-            self.assertRaisesRegex(lockstep.Refused, "margin", lock(self.path + "-2/a", ttl=60, margin=20).acquire)
+            self.assertRaisesRegex(lockstep.Rejected, "margin", lock(self.path + "-2/a", ttl=60, margin=20).acquire)
 
     async def test_calls_in_other_tasks(self) -> None:
         shared = lock(self.path)
@@ -409,7 +409,7 @@ threading.Event().wait()
         self.assertEqual(next(events)[:2], ("grant_ended", self.path + "/a"))
         threading.Timer(0.1, events.close).start()
         self.assertEqual(list(events), [])
-        self.assertRaises(lockstep.Refused, next, client.watch("no/path"))
+        self.assertRaises(lockstep.Rejected, next, client.watch("no/path"))
 
     def test_lease(self) -> None:
         lease = client.acquire_lease(self.path, ttl=4)

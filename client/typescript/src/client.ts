@@ -7,7 +7,7 @@ import { Channel, channels, withStack } from "./channel.js";
 import { find } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
 import { grants, Hold, newGrant } from "./grant.js";
-import { checkTick, runTick } from "./once.js";
+import { checkRunId, runOnce } from "./once.js";
 import * as check from "./options.js";
 import type { Granted, Requests, Terms } from "./protocol.js";
 import { newRateLimiter } from "./rate.js";
@@ -94,19 +94,19 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Runs the job under the lock and returns true, or returns false if the tick is done already. The lock's value records the last 32
-   * ticks. A tick has 1 to 80 printable ASCII characters, and no space. If it has failed or was never finished, this rejects with a
-   * TickRefusedError, or runs it again with `retry`.
+   * Runs the job under the lock and returns true, or returns false if the run is done already. The lock's value records the last 32
+   * run IDs. A run ID has 1 to 80 printable ASCII characters, and no space. If it has failed or was never finished, this rejects with a
+   * RunRejectedError, or runs it again with `retry`.
    */
-  once(path: string, tick: string, job: Work<unknown>): Promise<boolean>;
-  once(path: string, tick: string, options: OnceOptions, job: Work<unknown>): Promise<boolean>;
-  async once(path: string, tick: string, ...args: unknown[]): Promise<boolean> {
+  once(path: string, runId: string, job: Work<unknown>): Promise<boolean>;
+  once(path: string, runId: string, options: OnceOptions, job: Work<unknown>): Promise<boolean>;
+  async once(path: string, runId: string, ...args: unknown[]): Promise<boolean> {
     const known = { retry: check.flag, waitMs, ttlMs, holdMs, marginMs, signal };
     const [{ retry = false, ...options }, job] = check.optionsAndWork<OnceOptions, Work<unknown>>(args, known);
     check.text(path, "a path");
-    checkTick(tick);
+    checkRunId(runId);
     if (!job) throw new TypeError("once needs a callback, the job");
-    return await this.lock(path, options, async (grant) => runTick(grant, await this.getValue(path), tick, retry, job));
+    return await this.lock(path, options, async (grant) => runOnce(grant, await this.getValue(path), runId, retry, job));
   }
 
   /** Returns a limiter that gives all processes together at most `limit` permits in any window. It sends nothing yet. */

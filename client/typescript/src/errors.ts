@@ -23,25 +23,25 @@ export class ClosedError extends LockstepError {}
 export class LockLostError extends LockstepError {}
 
 /** The record of `once` forbids the run. The reason is "unfinished", "failed", "too_old" or "no_record". */
-export class TickRefusedError extends LockstepError {}
+export class RunRejectedError extends LockstepError {}
 
-/** The service has refused the request. */
-export class RefusedError extends LockstepError {}
+/** The service has rejected the request. */
+export class RejectedError extends LockstepError {}
 
 /** Others have the lock, and the wait is over. A later attempt may succeed. */
-export class NotAcquiredError extends RefusedError {}
+export class NotAcquiredError extends RejectedError {}
 
 /** The request would wait forever: for its own caller, or for others that wait for the caller. */
 export class DeadlockError extends NotAcquiredError {}
 
 /** The value no longer has the version that the write expects. */
-export class ValueChangedError extends RefusedError {}
+export class ValueChangedError extends RejectedError {}
 
-/** The credentials are not valid, or their principal lacks a right. */
-export class DeniedError extends RefusedError {}
+/** The credentials are not valid, or their principal lacks a permission. */
+export class DeniedError extends RejectedError {}
 
 /** The request exceeds a quota or a limit. */
-export class ExhaustedError extends RefusedError {}
+export class ExhaustedError extends RejectedError {}
 
 /**
  * Returns the loss that an error reports, if any. If a block with `await using` throws after a loss, JavaScript wraps the errors of

@@ -58,7 +58,7 @@ export class Hold {
     this.channel.drain();
     const { mustStop, hold, marginMs } = this.granted;
     if (mustStop) this.lose(...mustStop);
-    else if (left(hold) <= marginMs) this.lose("its longest hold is over", "hold_ended");
+    else if (left(hold) <= marginMs) this.lose("its longest hold is over", "hold_expired");
     else if (this.#left() <= marginMs) this.lose("it could not be extended in time", "not_extended");
     return this.#loss?.error ?? (this.#released && this.#error("it was released", "released"));
   }

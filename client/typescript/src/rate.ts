@@ -1,6 +1,6 @@
 // One rate for many processes. Permits are leases that nobody releases.
 
-import { NotAcquiredError, RefusedError } from "./errors.js";
+import { NotAcquiredError, RejectedError } from "./errors.js";
 import * as check from "./options.js";
 import type { Terms } from "./protocol.js";
 import type { Rate, RateLimiter } from "./types.js";
@@ -31,9 +31,9 @@ export function newRateLimiter(path: string, rate: Rate, lease: (terms: Terms, s
     try {
       await lease({ ...check.termsOf(path, { waitMs, ttlMs: windowMs }, {}), locks }, signal);
     } catch (error) {
-      if (!(error instanceof RefusedError) || error.reason !== "permits") throw error;
+      if (!(error instanceof RejectedError) || error.reason !== "permits") throw error;
       const problem = `${path}: the path is in use with another rate than ${limit} in ${windowMs} ms`;
-      throw new RefusedError(`${problem}: give all its users one rate, or give the new rate a new path`, error.reason);
+      throw new RejectedError(`${problem}: give all its users one rate, or give the new rate a new path`, error.reason);
     }
   };
 

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { Client, client, ConfigError, RefusedError, UnavailableError } from "lockstep-client";
+import { Client, client, ConfigError, RejectedError, UnavailableError } from "lockstep-client";
 import { now } from "./clock.js";
 
 const START_WITHIN_MS = 60_000;
@@ -54,7 +54,7 @@ export async function startCluster(): Promise<Cluster> {
   async function takeAway(path: string) {
     const observer = new Client({ data });
     const { holders } = await observer.explain(path).finally(() => observer.close());
-    if (!holders.length) throw new RefusedError(`nobody holds ${path}`, "no_grant");
+    if (!holders.length) throw new RejectedError(`nobody holds ${path}`, "no_grant");
     for (const { token } of holders) {
       await command("release", path, "--force", "--now", `--token=${token}`, "--reason=a test");
       for (const end = now() + 10_000; Client.holds(path, token) && now() < end; ) await sleep(5);

@@ -77,7 +77,7 @@ export interface LockOptions {
   signal?: AbortSignal;
 }
 
-/** What a resource needs to refuse a late write. */
+/** What a resource needs to reject a late write. */
 export interface Fence {
   /** The fencing token. Send it with each write to a resource that checks it. */
   readonly token: bigint;
@@ -170,7 +170,7 @@ export interface LockEvent {
 }
 
 export interface OnceOptions extends Pick<LockOptions, "waitMs" | "ttlMs" | "holdMs" | "marginMs" | "signal"> {
-  /** Also run a tick that has failed or was never finished. The job must then be safe to repeat. */
+  /** Also run a run that has failed or was never finished. The job must then be safe to repeat. */
   retry?: boolean;
 }
 
@@ -181,7 +181,7 @@ export interface Rate {
   windowMs: number;
 }
 
-/** Its methods reject with a RefusedError with the reason "permits" if others use the path with another rate. */
+/** Its methods reject with a RejectedError with the reason "permits" if others use the path with another rate. */
 export interface RateLimiter {
   /** Waits in the lock's queue for permits, by default one. */
   wait(permits?: number, options?: Pick<LockOptions, "waitMs" | "signal">): Promise<void>;

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { inspect, promisify } from "node:util";
 import { Worker } from "node:worker_threads";
 import { Client, client, lock, lossIn, tryLock } from "lockstep-client";
-import { ClosedError, ConfigError, DeadlockError, LockLostError, NotAcquiredError, RefusedError, UnavailableError } from "lockstep-client";
+import { ClosedError, ConfigError, DeadlockError, LockLostError, NotAcquiredError, RejectedError, UnavailableError } from "lockstep-client";
 
 const command = (...args: string[]) => execFileSync("lockstep", args, { encoding: "utf8", stdio: "pipe" });
 
@@ -169,7 +169,7 @@ test("hold", async () => {
     assert(first.signal.aborted && !first.remainingMs());
     return once(signal, "abort");
   });
-  await assert.rejects(second, { reason: "hold_ended" });
+  await assert.rejects(second, { reason: "hold_expired" });
 });
 
 test("dropped", () => {
@@ -274,7 +274,7 @@ test("watch", async () => {
   }
   await assert.rejects(read, { name: "AbortError" });
   assert.deepEqual(kinds, ["reset", "listed", "current", "grant_ended"]);
-  await assert.rejects(client.watch("no/path").next(), RefusedError);
+  await assert.rejects(client.watch("no/path").next(), RejectedError);
 });
 
 test("lease", async () => {
@@ -316,7 +316,7 @@ test("fixture", async () => {
 test("bad requests have typed errors", async () => {
   await assert.rejects(lock("/node/bad", { ttlMs: 30 }), RangeError);
   await assert.rejects(lock("/node/bad", { permits: 2 }), RangeError);
-  await assert.rejects(lock("no/path"), RefusedError);
+  await assert.rejects(lock("no/path"), RejectedError);
   await assert.rejects(new Client({ endpoints: ["127.0.0.1:1"], timeoutMs: 100 }).lock("/node/bad"), UnavailableError);
 });
 
@@ -378,7 +378,7 @@ test("once", async () => {
   await assert.rejects(client.once(path, "a b", () => {}), RangeError);
 
   program(`await client.once("${path}", "b", { ttlMs: 3000 }, () => process.kill(process.pid, "SIGKILL"))`, "SIGKILL");
-  await assert.rejects(client.once(path, "b", () => {}), { name: "TickRefusedError", reason: "unfinished" });
+  await assert.rejects(client.once(path, "b", () => {}), { name: "RunRejectedError", reason: "unfinished" });
   const overtaken = () => {
     command("release", path, "--force", "--now");
     command("lock", path, "--once", "c", "--", "true");

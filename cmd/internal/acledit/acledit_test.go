@@ -14,18 +14,19 @@ import (
 
 var list = admin.ACL{
 	Rules: []admin.AccessRule{
-		{Principal: "ops", Path: "/", Rights: admin.RightAdmin},
-		{Principal: "a", Path: "/a", Rights: admin.RightAcquire},
-		{Principal: "b", Path: "/b", Rights: admin.RightRead},
+		{Principal: "ops", Path: "/", Permissions: admin.PermissionAdmin},
+		{Principal: "a", Path: "/a", Permissions: admin.PermissionAcquire},
+		{Principal: "b", Path: "/b", Permissions: admin.PermissionRead},
 	},
 }
 
 func TestRulesAreAddedAndRemoved(t *testing.T) {
-	more := Allow(list, admin.AccessRule{Principal: "a", Path: "/a", Rights: admin.RightValue | admin.RightRead})
-	assert.Equal(t, admin.RightAcquire|admin.RightValue, more.Rules[1].Rights, "read is included in the others")
-	assert.Equal(t, admin.RightAcquire, list.Rules[1].Rights, "the list itself stays as it is")
-	assert.Equal(t, admin.RightAdmin, Allow(more, admin.AccessRule{Principal: "a", Path: "/a", Rights: admin.RightAdmin}).Rules[1].Rights)
-	assert.Len(t, Allow(list, admin.AccessRule{Principal: "a", Path: "/c", Rights: admin.RightRead}).Rules, 4)
+	more := Allow(list, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionValue | admin.PermissionRead})
+	assert.Equal(t, admin.PermissionAcquire|admin.PermissionValue, more.Rules[1].Permissions, "read is included in the others")
+	assert.Equal(t, admin.PermissionAcquire, list.Rules[1].Permissions, "the list itself stays as it is")
+	assert.Equal(t, admin.PermissionAdmin,
+		Allow(more, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionAdmin}).Rules[1].Permissions)
+	assert.Len(t, Allow(list, admin.AccessRule{Principal: "a", Path: "/c", Permissions: admin.PermissionRead}).Rules, 4)
 
 	assert.True(t, Equal(list, admin.ACL{Rules: list.Rules, Quotas: []admin.Quota{}}))
 	assert.False(t, Equal(list, more))
@@ -49,11 +50,11 @@ func TestQuotasAndRevocationsReplaceEarlierOnes(t *testing.T) {
 // What is written in one place must mean the same in the other.
 func TestListsOfClustersAreTranslated(t *testing.T) {
 	assert.Equal(t, admin.ACL{
-		Rules:   []admin.AccessRule{{Principal: "a", Path: "/a", Rights: admin.RightAcquire | admin.RightValue}},
+		Rules:   []admin.AccessRule{{Principal: "a", Path: "/a", Permissions: admin.PermissionAcquire | admin.PermissionValue}},
 		Quotas:  []admin.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
 		Revoked: []admin.RevokedCertificate{{Principal: "d", Before: time.Unix(7, 0).UTC()}, {Serial: "8f"}},
 	}, ACL(authz.List{
-		Rules:   []authz.Rule{{Principal: "a", Path: "/a", Verbs: authz.Acquire | authz.Value}},
+		Rules:   []authz.Rule{{Principal: "a", Path: "/a", Permissions: authz.Acquire | authz.Value}},
 		Quotas:  []authz.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
 		Revoked: []authz.Revoked{{Principal: "d", Before: 7}, {Serial: "8f"}},
 	}))
@@ -76,7 +77,7 @@ func TestLossesNameWhatIsInUse(t *testing.T) {
 	assert.Equal(t, "b", Losses(admin.ACL{}, admin.ACL{Rules: list.Rules[:2]}, sessions, locks, waiters)[0].Principal)
 }
 
-func TestRefusalsOfTheClusterArePredicted(t *testing.T) {
+func TestRejectionsOfTheClusterArePredicted(t *testing.T) {
 	own := Revoke(list, admin.RevokedCertificate{Principal: "ops", Before: time.Unix(1, 0)})
 	for name, c := range map[string]struct {
 		before, after admin.ACL
@@ -84,16 +85,17 @@ func TestRefusalsOfTheClusterArePredicted(t *testing.T) {
 		want          string
 		final         bool
 	}{
-		"more rules": {before: list, after: Allow(list, admin.AccessRule{Principal: "c", Path: "/c", Rights: admin.RightRead}), author: "ops"},
+		"more rules": {before: list, after: Allow(list, admin.AccessRule{Principal: "c", Path: "/c", Permissions: admin.PermissionRead}),
+			author: "ops"},
 		"nobody governs": {
-			before: list, after: admin.ACL{Rules: list.Rules[1:]}, author: "ops", want: "nobody could change rights", final: true,
+			before: list, after: admin.ACL{Rules: list.Rules[1:]}, author: "ops", want: "nobody could change permissions", final: true,
 		},
 		"no rules any more":  {before: list, author: "ops", want: "everybody may do everything"},
 		"no rules as before": {author: "ops"},
 		"another operator":   {before: list, after: list, author: "former", want: "former, who makes this change, would lose"},
 		"the same twice": {
 			before: list,
-			after:  admin.ACL{Rules: append(list.Rules[:3:3], admin.AccessRule{Principal: "a", Path: "/a", Rights: admin.RightRead})},
+			after:  admin.ACL{Rules: append(list.Rules[:3:3], admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionRead})},
 			author: "ops", want: "two rules", final: true,
 		},
 		"quota without use": {
@@ -101,17 +103,17 @@ func TestRefusalsOfTheClusterArePredicted(t *testing.T) {
 			author: "ops", want: "sets no limit", final: true,
 		},
 		"no path": {
-			before: list, after: Allow(list, admin.AccessRule{Principal: "a", Path: "a", Rights: admin.RightRead}),
+			before: list, after: Allow(list, admin.AccessRule{Principal: "a", Path: "a", Permissions: admin.PermissionRead}),
 			author: "ops", want: "path", final: true,
 		},
 		"own certificate": {before: list, after: own, author: "ops", want: "revoke its own certificate"},
 		"revoked before":  {before: own, after: own, author: "ops"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := Refusal(c.before, c.after, c.author, false)
+			got := Rejection(c.before, c.after, c.author, false)
 			assert.Equal(t, c.want == "", got == "", got)
 			assert.Contains(t, got, c.want)
-			assert.Equal(t, c.final, Refusal(c.before, c.after, c.author, true) != "")
+			assert.Equal(t, c.final, Rejection(c.before, c.after, c.author, true) != "")
 		})
 	}
 }
@@ -127,17 +129,17 @@ func TestReadmittedCertificatesAreNamed(t *testing.T) {
 }
 
 func TestFiles(t *testing.T) {
-	got, version, err := Parse([]byte("version: 3\nrules:\n- {principal: a, path: /a, rights: 'acquire,value'}\nquotas:\n" +
+	got, version, err := Parse([]byte("version: 3\nrules:\n- {principal: a, path: /a, permissions: 'acquire,value'}\nquotas:\n" +
 		"- {principal: '*', locks: 5, priority_below: 1}\nrevoked:\n- {principal: b, before: 2026-01-31T12:00:00Z}\noperator: true\n"))
 	require.NoError(t, err)
 	assert.EqualValues(t, 3, version)
-	assert.Equal(t, admin.AccessRule{Principal: "a", Path: "/a", Rights: admin.RightAcquire | admin.RightValue}, got.Rules[0])
+	assert.Equal(t, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionAcquire | admin.PermissionValue}, got.Rules[0])
 	assert.Equal(t, admin.Quota{Principal: "*", Locks: 5, PriorityBelow: 1}, got.Quotas[0])
 	assert.Equal(t, 2026, got.Revoked[0].Before.Year())
 	for text, want := range map[string]string{
 		"":                                     "is empty",
-		"rules:\n- {principal: a, path: /a}\n": `gives no rights to "a"`,
-		"rules:\n- {principal: a, path: /a, rights: write}\n": `unknown right "write"`,
+		"rules:\n- {principal: a, path: /a}\n": `gives no permissions to "a"`,
+		"rules:\n- {principal: a, path: /a, permissions: write}\n": `unknown permission "write"`,
 		"rulez: []\n": "rulez",
 		"rules: [\n":  "cannot be used",
 	} {
@@ -148,11 +150,11 @@ func TestFiles(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add([]byte("rules:\n- {principal: a, path: /a, rights: read}\n"))
+	f.Add([]byte("rules:\n- {principal: a, path: /a, permissions: read}\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if acl, _, err := Parse(data); err == nil {
 			for _, r := range acl.Rules {
-				require.NotZero(t, r.Rights)
+				require.NotZero(t, r.Permissions)
 			}
 		}
 	})

@@ -1,3 +1,3 @@
-// Package acledit edits access control lists, and predicts who loses which rights. It talks to
+// Package acledit edits access control lists, and predicts who loses which permissions. It talks to
 // no cluster.
 package acledit

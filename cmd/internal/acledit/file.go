@@ -38,8 +38,9 @@ func Parse(data []byte) (acl admin.ACL, version uint64, err error) {
 	}
 	acl = admin.ACL{Rules: f.Rules, Quotas: f.Quotas, Revoked: f.Revoked}
 	for _, r := range acl.Rules {
-		if r.Rights == 0 {
-			return acl, 0, fmt.Errorf("%w gives no rights to %q at %q: use, for example, \"rights: acquire,value\"", ErrFile, r.Principal, r.Path)
+		if r.Permissions == 0 {
+			return acl, 0, fmt.Errorf("%w gives no permissions to %q at %q: use, for example, \"permissions: acquire,value\"", ErrFile,
+				r.Principal, r.Path)
 		}
 	}
 	return acl, f.Version, nil

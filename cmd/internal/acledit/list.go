@@ -13,7 +13,7 @@ import (
 func List(acl admin.ACL) *authz.List {
 	l := new(authz.List)
 	for _, r := range acl.Rules {
-		l.Rules = append(l.Rules, authz.Rule{Principal: r.Principal, Path: r.Path, Verbs: authz.Verbs(r.Rights)})
+		l.Rules = append(l.Rules, authz.Rule{Principal: r.Principal, Path: r.Path, Permissions: authz.Permissions(r.Permissions)})
 	}
 	for _, q := range acl.Quotas {
 		l.Quotas = append(l.Quotas, authz.Quota(q))
@@ -29,7 +29,7 @@ func List(acl admin.ACL) *authz.List {
 func ACL(l authz.List) admin.ACL {
 	acl := admin.ACL{Rules: []admin.AccessRule{}, Quotas: []admin.Quota{}, Revoked: []admin.RevokedCertificate{}}
 	for _, r := range l.Rules {
-		acl.Rules = append(acl.Rules, admin.AccessRule{Principal: r.Principal, Path: r.Path, Rights: admin.Rights(r.Verbs)})
+		acl.Rules = append(acl.Rules, admin.AccessRule{Principal: r.Principal, Path: r.Path, Permissions: admin.Permissions(r.Permissions)})
 	}
 	for _, q := range l.Quotas {
 		acl.Quotas = append(acl.Quotas, admin.Quota(q))
@@ -44,12 +44,12 @@ func ACL(l authz.List) admin.ACL {
 	return acl
 }
 
-// Allow returns the list with further rights for a principal at a path.
+// Allow returns the list with further permissions for a principal at a path.
 func Allow(acl admin.ACL, rule admin.AccessRule) admin.ACL {
 	acl.Rules = slices.Clone(acl.Rules)
 	for i := range acl.Rules {
 		if r := &acl.Rules[i]; r.Principal == rule.Principal && r.Path == rule.Path {
-			r.Rights = withoutImplied(r.Rights | rule.Rights)
+			r.Permissions = withoutImplied(r.Permissions | rule.Permissions)
 			return acl
 		}
 	}
@@ -57,13 +57,13 @@ func Allow(acl admin.ACL, rule admin.AccessRule) admin.ACL {
 	return acl
 }
 
-// withoutImplied removes rights that are implied by others.
-func withoutImplied(r admin.Rights) admin.Rights {
+// withoutImplied removes permissions that are implied by others.
+func withoutImplied(r admin.Permissions) admin.Permissions {
 	switch {
-	case r&admin.RightAdmin != 0:
-		return admin.RightAdmin
-	case r != admin.RightRead:
-		return r &^ admin.RightRead
+	case r&admin.PermissionAdmin != 0:
+		return admin.PermissionAdmin
+	case r != admin.PermissionRead:
+		return r &^ admin.PermissionRead
 	default:
 		return r
 	}
@@ -130,11 +130,11 @@ func Equal(a, b admin.ACL) bool {
 	return slices.Equal(a.Rules, b.Rules) && slices.Equal(a.Quotas, b.Quotas) && slices.Equal(a.Revoked, b.Revoked)
 }
 
-// May reports whether a principal has a right at a path, and by which rule. The rule is empty if there
+// May reports whether a principal has a permission at a path, and by which rule. The rule is empty if there
 // are no rules at all.
-func May(acl admin.ACL, principal string, right admin.Rights, path string) (by admin.AccessRule, may bool) {
-	rule, may := List(acl).Of(principal).By(authz.Verbs(right), path)
-	return admin.AccessRule{Principal: rule.Principal, Path: rule.Path, Rights: admin.Rights(rule.Verbs)}, may
+func May(acl admin.ACL, principal string, permission admin.Permissions, path string) (by admin.AccessRule, may bool) {
+	rule, may := List(acl).Of(principal).By(authz.Permissions(permission), path)
+	return admin.AccessRule{Principal: rule.Principal, Path: rule.Path, Permissions: admin.Permissions(rule.Permissions)}, may
 }
 
 // RevokesPassword reports whether a list revokes a password together with the certificates of its principal.

@@ -18,11 +18,11 @@ type Loss struct {
 	Held []string `json:"held,omitempty"`
 	// Waiting lists the locks for which its requests wait. These requests end.
 	Waiting []string `json:"waiting,omitempty"`
-	// Everything is set if the principal has open sessions and no right any more.
+	// Everything is set if the principal has open sessions and no permission any more.
 	Everything bool `json:"everything,omitempty"`
 }
 
-// Losses predicts who loses the right to something that it uses now, by principal.
+// Losses predicts who loses the permission to something that it uses now, by principal.
 func Losses(before, after admin.ACL, sessions []client.SessionInfo, locks []client.LockInfo, waiters []client.WaiterInfo) []Loss {
 	old, next := List(before), List(after)
 	principals := map[client.SessionID]string{}
@@ -63,9 +63,9 @@ func Losses(before, after admin.ACL, sessions []client.SessionInfo, locks []clie
 	return all
 }
 
-// Refusal predicts why the cluster would refuse to change before to after, and returns "" if it would not.
+// Rejection predicts why the cluster would refuse to change before to after, and returns "" if it would not.
 // The author is the operator who makes the change, and confirmed is the value of --yes.
-func Refusal(before, after admin.ACL, author string, confirmed bool) string {
+func Rejection(before, after admin.ACL, author string, confirmed bool) string {
 	next := List(after)
 	revokes := func(r admin.RevokedCertificate) bool {
 		return r.Principal == author && r.Serial == "" && !slices.Contains(before.Revoked, r)
@@ -75,7 +75,7 @@ func Refusal(before, after admin.ACL, author string, confirmed bool) string {
 	case wrong != "":
 		return wrong
 	case len(next.Rules) > 0 && !next.Governed():
-		return "nobody would have the right admin at /, and so nobody could change rights"
+		return "nobody would have the admin permission at /, and so nobody could change permissions"
 	case confirmed:
 		return ""
 	case len(next.Rules) == 0 && len(before.Rules) > 0:
@@ -83,7 +83,7 @@ func Refusal(before, after admin.ACL, author string, confirmed bool) string {
 	case slices.ContainsFunc(after.Revoked, revokes):
 		return author + ", who makes this change, would revoke its own certificate; --yes confirms it"
 	case !next.Of(author).Operator():
-		return author + ", who makes this change, would lose the right admin at /; --yes confirms it"
+		return author + ", who makes this change, would lose the admin permission at /; --yes confirms it"
 	default:
 		return ""
 	}

@@ -77,7 +77,7 @@ func TestReadsListsOfNames(t *testing.T) {
 }
 
 // Each bad file says which key, in which line, and what to do.
-func TestRefusesBadFiles(t *testing.T) {
+func TestRejectsBadFiles(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
 		{"typo", "nodee: n1\n", `node.yaml:1: nodee: no such option (did you mean "node"?)`},
 		{

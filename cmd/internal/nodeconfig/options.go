@@ -13,7 +13,7 @@ func options(s *Settings) *pflag.FlagSet {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	f.SortFlags = false
 	f.StringVar(&s.Node, "node", s.Node, "ID of this node, as in its certificate; never reuse it for another node of the cluster")
-	f.StringVar(&s.Cluster, "cluster", s.Cluster, "name of the cluster; nodes and data directories of other clusters are refused")
+	f.StringVar(&s.Cluster, "cluster", s.Cluster, "name of the cluster; nodes and data directories of other clusters are rejected")
 	f.StringVar(&s.Listen, "listen", s.Listen, "address for nodes and clients, with the same port for UDP and TCP")
 	f.StringVar(&s.Advertise, "advertise", s.Advertise, "address at which others reach this node; empty: same as listen")
 	f.StringVar((*string)(&s.Transport), "transport", string(s.Transport),
@@ -22,10 +22,10 @@ func options(s *Settings) *pflag.FlagSet {
 	f.Var((*members)(&s.Members), "members", "nodes and addresses of a new cluster, identical on all nodes; "+
 		"used only while the data directory is empty; leave it empty to join an existing cluster")
 	f.Var((*principals)(&s.Operators), "operators", "clients that may change members, "+
-		"policies and rights while the cluster has no rights, such as ops-*; empty: nobody; see \"lockstep acl\"")
-	f.StringVar(&s.TLS.CA, "tls-ca", s.TLS.CA, "PEM file with the certificates of the cluster's authorities")
+		"policies and permissions while the cluster has no permissions, such as ops-*; empty: nobody; see \"lockstep acl\"")
+	f.StringVar(&s.TLS.CA, "tls-ca", s.TLS.CA, "PEM file with the certificates of the cluster's CAs")
 	f.StringVar(&s.TLS.Certificate, "tls-certificate", s.TLS.Certificate,
-		"PEM file of this node's certificate, followed by its issuing authorities")
+		"PEM file of this node's certificate, followed by its issuing CAs")
 	f.StringVar(&s.TLS.Key, "tls-key", s.TLS.Key, "PEM file of this node's private key")
 	f.Var((*patterns)(&s.TLS.Nodes), "tls-nodes",
 		"names that make a certificate a node's, as cn:NAME, dns:NAME or spiffe://ID, with a * for the node's ID; see docs/certificates.md")
@@ -59,7 +59,7 @@ func options(s *Settings) *pflag.FlagSet {
 	f.Var((*principals)(&s.Admin.Principals), "admin-principals",
 		"principals whose client certificates give access to the admin HTTP server, such as prometheus or mon-*")
 	f.Var((*principals)(&s.Admin.Hosts), "admin-hosts",
-		"names of the admin HTTP server besides localhost, such as those of a proxy; without TLS it refuses requests for others")
+		"names of the admin HTTP server besides localhost, such as those of a proxy; without TLS it rejects requests for others")
 	f.VarPF((*boolean)(&s.Admin.Pprof), "admin-pprof", "",
 		"serve profiles under /debug/pprof/ on the admin HTTP server").NoOptDefVal = "true"
 	f.Var((*paths)(&s.Alerts.Ignore), "alerts-ignore",

@@ -160,7 +160,7 @@ func (c *checker) files() {
 	l := c.loaded
 	c.check("data", l.Data != "", "is missing: set the directory for this node's data")
 	const missing = "is missing: set the PEM file of %s (to create it: `lockstepd certs`)"
-	c.check("tls.ca", l.TLS.CA != "", missing, "the authority's certificate")
+	c.check("tls.ca", l.TLS.CA != "", missing, "the CA's certificate")
 	c.check("tls.certificate", l.TLS.Certificate != "", missing, "this node's certificate")
 	c.check("tls.key", l.TLS.Key != "", missing, "this node's private key")
 }

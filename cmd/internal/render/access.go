@@ -40,14 +40,14 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 	case len(a.Rules) == 0 && a.Operator:
 		p.WriteString("There are no rules, so every client may use every lock.\n")
 	case len(a.Rules) == 0:
-		p.printf("%s has no rights in this cluster. Ask an operator for them.\n", a.Principal)
+		p.printf("%s has no permissions in this cluster. Ask an operator for them.\n", a.Principal)
 	default:
 		if !a.Operator {
-			p.printf("These rules give rights to %s:\n\n", a.Principal)
+			p.printf("These rules give permissions to %s:\n\n", a.Principal)
 		}
-		t := newTable("PRINCIPAL", "PATH", "RIGHTS")
+		t := newTable("PRINCIPAL", "PATH", "PERMISSIONS")
 		for _, r := range a.Rules {
-			t.add(r.Principal, r.Path, r.Rights.String())
+			t.add(r.Principal, r.Path, r.Permissions.String())
 		}
 		p.table(t)
 		for _, idle := range acledit.List(a.ACL).Idle() {
@@ -80,10 +80,10 @@ type AccessChange struct {
 	RemovedQuotas []admin.Quota              `json:"removed_quotas,omitempty"`
 	Revoked       []admin.RevokedCertificate `json:"revoked,omitempty"`
 	Readmitted    []admin.RevokedCertificate `json:"readmitted,omitempty"`
-	// Losses says who loses the right to something that it uses now.
+	// Losses says who loses the permission to something that it uses now.
 	Losses []acledit.Loss `json:"losses"`
-	// Refusal says why the cluster would refuse the change of a dry run.
-	Refusal string `json:"refusal,omitempty"`
+	// Rejection says why the cluster would reject the change of a dry run.
+	Rejection string `json:"rejection,omitempty"`
 }
 
 // WriteAccessChange prints what has changed, or would.
@@ -94,10 +94,10 @@ func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
 	}
 	var p page
 	for _, r := range c.Removed {
-		p.printf("- %s may %v at %s\n", prose.Escape(r.Principal), r.Rights, prose.Escape(r.Path))
+		p.printf("- %s may %v at %s\n", prose.Escape(r.Principal), r.Permissions, prose.Escape(r.Path))
 	}
 	for _, r := range c.Added {
-		p.printf("+ %s may %v at %s\n", prose.Escape(r.Principal), r.Rights, prose.Escape(r.Path))
+		p.printf("+ %s may %v at %s\n", prose.Escape(r.Principal), r.Permissions, prose.Escape(r.Path))
 	}
 	for _, q := range c.RemovedQuotas {
 		p.printf("- %s\n", quota(q))
@@ -112,8 +112,8 @@ func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
 		p.printf("- %s are revoked\n", Certificates(r))
 	}
 	p.WriteString(Losses(c.Losses))
-	if c.Refusal != "" {
-		p.printf("The cluster would refuse this: %s.\n", prose.Escape(c.Refusal))
+	if c.Rejection != "" {
+		p.printf("The cluster would reject this: %s.\n", prose.Escape(c.Rejection))
 	}
 	switch {
 	case !c.Changed:
@@ -156,7 +156,7 @@ func Losses(losses []acledit.Loss) string {
 	for _, l := range losses {
 		var parts []string
 		if l.Everything {
-			parts = append(parts, "has no rights left")
+			parts = append(parts, "has no permissions left")
 		}
 		if len(l.Held) > 0 {
 			parts = append(parts, fmt.Sprintf("keeps %s until it releases them (%s)", counted(len(l.Held), "lock"), abbreviate(l.Held)))
@@ -177,11 +177,11 @@ func abbreviate(paths []string) string {
 
 // AccessTest is the output of `lockstep acl test`.
 type AccessTest struct {
-	Principal string       `json:"principal"`
-	Right     admin.Rights `json:"right"`
-	Path      string       `json:"path"`
-	Allowed   bool         `json:"allowed"`
-	// Rule gives the right. It is empty if there are no rules at all.
+	Principal  string            `json:"principal"`
+	Permission admin.Permissions `json:"permission"`
+	Path       string            `json:"path"`
+	Allowed    bool              `json:"allowed"`
+	// Rule gives the permission. It is empty if there are no rules at all.
 	Rule admin.AccessRule `json:"rule,omitzero"`
 }
 
@@ -190,14 +190,15 @@ func WriteAccessTest(w io.Writer, f Format, t AccessTest) error {
 	if f != Table {
 		return Document(w, f, t)
 	}
-	what := fmt.Sprintf("%s has the right %v at %s", prose.Escape(t.Principal), t.Right, prose.Escape(t.Path))
+	what := fmt.Sprintf("%s has the %v permission at %s", prose.Escape(t.Principal), t.Permission, prose.Escape(t.Path))
 	switch {
 	case !t.Allowed:
-		return Fprintf(w, "No: no rule gives %s the right %v at %s. To give it:\n  lockstep acl allow %s %s %[2]v\n",
-			prose.Escape(t.Principal), t.Right, prose.Escape(t.Path), prose.ShellQuote(t.Principal), prose.ShellQuote(t.Path))
+		return Fprintf(w, "No: no rule gives %s the %v permission at %s. To give it:\n  lockstep acl allow %s %s %[2]v\n",
+			prose.Escape(t.Principal), t.Permission, prose.Escape(t.Path), prose.ShellQuote(t.Principal), prose.ShellQuote(t.Path))
 	case t.Rule.Principal == "":
 		return Fprintf(w, "Yes: %s, because there are no rules.\n", what)
 	default:
-		return Fprintf(w, "Yes: %s, because %s may %v at %s.\n", what, prose.Escape(t.Rule.Principal), t.Rule.Rights, prose.Escape(t.Rule.Path))
+		return Fprintf(w, "Yes: %s, because %s may %v at %s.\n", what, prose.Escape(t.Rule.Principal), t.Rule.Permissions,
+			prose.Escape(t.Rule.Path))
 	}
 }

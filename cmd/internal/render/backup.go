@@ -111,7 +111,7 @@ func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) erro
 	}
 	h := b.Backup
 	var p page
-	p.printf("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nRights: %s, %s, %s.\n",
+	p.printf("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nPermissions: %s, %s, %s.\n",
 		BackupLine(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, members(h.Members),
 		counted(h.Sessions, "session")+andLeases(", ", h.Leases),
 		counted(h.Grants, "held lock"), counted(h.Values, "value"), counted(len(b.Rules), "namespace"),

@@ -9,8 +9,8 @@ import (
 	"lockstep/client/admin"
 )
 
-// Authority is a certificate authority, merged from the status of all nodes that answered.
-type Authority struct {
+// CA is a certificate authority, merged from the status of all nodes that answered.
+type CA struct {
 	ID         string    `json:"id"`
 	Name       string    `json:"name"`
 	ValidUntil time.Time `json:"valid_until"`
@@ -22,18 +22,18 @@ type Authority struct {
 	Clients uint64 `json:"clients"`
 }
 
-// authorities combines what the nodes say about the authorities. The one that expires first comes first.
-func authorities(nodes []Node) []Authority {
-	var all []Authority
+// CAs combines what the nodes say about the CAs. The one that expires first comes first.
+func cas(nodes []Node) []CA {
+	var all []CA
 	for _, n := range nodes {
 		if n.Status == nil || n.Status.Certificates == nil {
 			continue
 		}
-		for _, a := range n.Status.Certificates.Authorities {
-			i := slices.IndexFunc(all, func(b Authority) bool { return a.ID == b.ID })
+		for _, a := range n.Status.Certificates.CAs {
+			i := slices.IndexFunc(all, func(b CA) bool { return a.ID == b.ID })
 			if i < 0 {
 				i = len(all)
-				all = append(all, Authority{ID: a.ID, Name: a.Name, ValidUntil: a.ValidUntil, TrustedBy: []string{}, Nodes: []string{}})
+				all = append(all, CA{ID: a.ID, Name: a.Name, ValidUntil: a.ValidUntil, TrustedBy: []string{}, Nodes: []string{}})
 			}
 			all[i].TrustedBy = append(all[i].TrustedBy, n.Node)
 			all[i].Clients += a.Clients
@@ -42,7 +42,7 @@ func authorities(nodes []Node) []Authority {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b Authority) int { return cmp.Or(a.ValidUntil.Compare(b.ValidUntil), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(all, func(a, b CA) int { return cmp.Or(a.ValidUntil.Compare(b.ValidUntil), cmp.Compare(a.ID, b.ID)) })
 	return all
 }
 
@@ -54,11 +54,11 @@ func validity(c *admin.Certificates) string {
 	return "until " + c.ValidUntil.Format(time.DateOnly)
 }
 
-// certificates prints the authorities if there are several, and the warnings.
+// certificates prints the CAs if there are several, and the warnings.
 func (p *page) certificates(c Cluster) {
-	if len(c.Authorities) > 1 {
-		t := newTable("AUTHORITY", "VALID UNTIL", "TRUSTED BY", "CERTIFICATES OF", "CLIENTS>")
-		for _, a := range c.Authorities {
+	if len(c.CAs) > 1 {
+		t := newTable("CA", "VALID UNTIL", "TRUSTED BY", "CERTIFICATES OF", "CLIENTS>")
+		for _, a := range c.CAs {
 			t.add(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedBy, ","), strings.Join(a.Nodes, ","), number(a.Clients))
 		}
 		p.table(t)

@@ -1,3 +1,3 @@
-// Package render formats the service's answers: as tables for people, and as JSON or YAML for
+// Package render formats the service's responses: as tables for people, and as JSON or YAML for
 // programs.
 package render

@@ -30,7 +30,7 @@ type Explained struct {
 	Read  client.ReadInfo      `json:"read"`
 }
 
-// Explain prepares the answer of inspect.Client.Describe for printing.
+// Explain prepares the response of inspect.Client.Describe for printing.
 func Explain(x *inspect.Explanation) Explained {
 	d, facts := cmp.Or(x.Description, &inspect.Description{}), *x
 	facts.Waiters, facts.Sessions = nonNil(x.Waiters), nonNil(x.Sessions)
@@ -42,7 +42,7 @@ func Explain(x *inspect.Explanation) Explained {
 
 // holder prints the description of a grant, and adds the local time of day.
 func (p *page) holder(h *inspect.DescribedHolder, read *client.ReadInfo) {
-	p.printf("   - %s\n     %s\n", h.Says, h.Outlook)
+	p.printf("   - %s\n     %s\n", h.Summary, h.Outlook)
 	detail := func(name, text string) {
 		if text != "" {
 			p.printf("     %-14s %s\n", name+":", text)
@@ -54,8 +54,8 @@ func (p *page) holder(h *inspect.DescribedHolder, read *client.ReadInfo) {
 	detail("Link", h.Grant.Link)
 	detail("Trace", h.Grant.TraceID)
 	if h.MayRevoke {
-		detail("--force", h.IfAsked)
-		detail("--force --now", h.IfTaken)
+		detail("--force", h.IfRevoked)
+		detail("--force --now", h.IfForced)
 	}
 }
 
@@ -76,8 +76,8 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 		p.holder(&x.Holders[i], &x.Read)
 	}
 	for i, q := range x.Waiters {
-		p.printf("\n%d. %s, because\n", i+1, q.Says)
-		for _, why := range q.Because {
+		p.printf("\n%d. %s, because\n", i+1, q.Summary)
+		for _, why := range q.Reasons {
 			p.printf("   - %s\n", why)
 		}
 	}
@@ -100,7 +100,7 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 			width = max(width, len(a.Command))
 		}
 		for _, a := range x.Do {
-			p.printf("  %-*s  # %s\n", width, a.Command, a.Does)
+			p.printf("  %-*s  # %s\n", width, a.Command, a.Effect)
 		}
 	}
 	p.age(x.Read)

@@ -81,7 +81,7 @@ func Document(w io.Writer, f Format, v any) error {
 
 // logTimes finds the log times in indented JSON: a key that ends in _ns, on a line of its own. JSON strings contain no
 // line breaks.
-var logTimes = regexp.MustCompile(`(?m)^( *)"(since|waiting_since|refused_since|until|deadline|opened|now|time)_ns": (\d+)`)
+var logTimes = regexp.MustCompile(`(?m)^( *)"(since|waiting_since|rejected_since|until|deadline|opened|now|time)_ns": (\d+)`)
 
 // documentWithTimes is like Document, and adds the time of day to each log time: since_time to since_ns, for example. at translates them,
 // and returns zero for what it does not know.

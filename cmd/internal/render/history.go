@@ -57,7 +57,7 @@ func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryView) error 
 	return p.print(w)
 }
 
-// Unknown says why an answer without records does not mean that there are none, or returns "".
+// Unknown says why a response without records does not mean that there are none, or returns "".
 func Unknown(h *admin.History) string {
 	var missing []string
 	for _, n := range h.Nodes {

@@ -26,7 +26,7 @@ var (
 				Session: 7, Mode: "exclusive", Token: 42, Epoch: 1, Index: 90, N: 1,
 			},
 			{
-				Time: noon.Add(-2 * time.Hour), Action: "connection-refused", Host: "192.0.2.7:5000",
+				Time: noon.Add(-2 * time.Hour), Action: "connection-rejected", Host: "192.0.2.7:5000",
 				Reason: "unknown authority", Lost: 3, Epoch: 1, Index: 80, N: 1, Node: "n2",
 			},
 		},
@@ -36,7 +36,7 @@ var (
 			{Until: noon.Add(-20 * time.Minute)},
 			{Until: noon.Add(-20 * time.Hour)},
 			{Of: "use", Principal: "mallory", Lost: 48211, Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
-			{Of: "refused", Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
+			{Of: "rejected", Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
 		},
 		Nodes: []admin.HistoryNode{{Node: "n1"}, {Node: "n2"}, {Node: "n3", Problem: "it did not answer"}},
 	}
@@ -72,7 +72,7 @@ func TestHistoryNamesLocksBelowThePrefix(t *testing.T) {
 	r := admin.HistoryRecord{Action: "granted", Path: "/deploy/prod"}
 	assert.Contains(t, historyTable(t, HistoryView{Prefix: "/deploy"}, r, r), "/deploy/prod")
 	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/deploy/prod"}, r, r), "PATH")
-	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/"}, admin.HistoryRecord{Action: "rights-set"}), "PATH")
+	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/"}, admin.HistoryRecord{Action: "permissions-set"}), "PATH")
 }
 
 func TestHistoryMarksRestores(t *testing.T) {

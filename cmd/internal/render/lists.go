@@ -75,7 +75,7 @@ type Waiters struct {
 	// Sessions describes who waits.
 	Sessions []client.SessionInfo `json:"sessions,omitempty"`
 	Read     client.ReadInfo      `json:"read"`
-	// Now is the log time of the answer; 0: unknown.
+	// Now is the log time of the response; 0: unknown.
 	Now client.LogTime `json:"now_ns"`
 }
 
@@ -92,11 +92,11 @@ func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 		return emptyRead(l.Read, "No lock is held or waited for%s. Take one:\n  lockstep lock %s -- sleep 60\n",
 			below(prefix), prose.ShellQuote(example(prefix)))
 	}
-	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>", "REFUSED>", "VALUE")
+	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>", "REJECTED>", "VALUE")
 	who := labelsOf(l.Sessions)
 	for _, lock := range l.Locks {
 		// Properties of the lock itself appear only in its first row.
-		own := []string{number(lock.Waiters), refusedShare(lock.Attempts), Text(lock.Value)}
+		own := []string{number(lock.Waiters), rejectedShare(lock.Attempts), Text(lock.Value)}
 		row := func(cells ...string) {
 			t.add(append(cells, own...)...)
 			own = nil
@@ -115,7 +115,7 @@ func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 			row(lock.Path, lock.State.String(), "", "", "", "", "", "")
 		}
 	}
-	t.column("REFUSED>", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Attempts.Refused > 0 }))
+	t.column("REJECTED>", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Attempts.Rejected > 0 }))
 	t.column("VALUE", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Value != nil }))
 	return withAge(w, t, l.Read)
 }
@@ -166,7 +166,7 @@ func WriteSessions(w io.Writer, f Format, l Sessions) error {
 			continue
 		}
 		t.add(number(s.Session), stateOf(s), s.Label, s.Principal, s.Address, perSecond(s.Requests), span(s.TTL), span(s.Grace),
-			number(s.Grants), number(s.Waiters), onlyIf(s.Silence != 0, span(max(s.Silence, s.Heard))))
+			number(s.Grants), number(s.Waiters), onlyIf(s.Unresponsive != 0, span(max(s.Unresponsive, s.Heard))))
 	}
 	var p page
 	leases := leaseTable(l.Sessions)

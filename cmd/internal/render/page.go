@@ -34,7 +34,7 @@ type page struct{ strings.Builder }
 
 func (p *page) printf(format string, args ...any) { _ = Fprintf(p, format, args...) }
 
-// age says how old an answer may be, unless it is up to date.
+// age says how old a response may be, unless it is up to date.
 func (p *page) age(read client.ReadInfo) {
 	if read.Linearizable || read.Node == "" {
 		return
@@ -48,7 +48,7 @@ func (p *page) age(read client.ReadInfo) {
 
 func (p *page) print(w io.Writer) error { return Fprintf(w, "%s", Lines(p.String())) }
 
-// withAge prints the table, and below it the age of the answer unless it is up to date.
+// withAge prints the table, and below it the age of the response unless it is up to date.
 func withAge(w io.Writer, t *table, read client.ReadInfo) error {
 	var p page
 	p.table(t)

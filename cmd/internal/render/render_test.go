@@ -69,12 +69,12 @@ var (
 		},
 		Read: client.ReadInfo{Linearizable: true},
 	}
-	rights = admin.Access{
+	permissions = admin.Access{
 		ACL: admin.ACL{
 			Rules: []admin.AccessRule{
-				{Principal: "ops", Path: "/", Rights: admin.RightAdmin},
-				{Principal: "team-a", Path: "/team-a", Rights: admin.RightAdmin},
-				{Principal: "team-a", Path: "/team-a/builds", Rights: admin.RightAcquire | admin.RightValue},
+				{Principal: "ops", Path: "/", Permissions: admin.PermissionAdmin},
+				{Principal: "team-a", Path: "/team-a", Permissions: admin.PermissionAdmin},
+				{Principal: "team-a", Path: "/team-a/builds", Permissions: admin.PermissionAcquire | admin.PermissionValue},
 			},
 			Quotas: []admin.Quota{
 				{Principal: "*", Sessions: 1000, Requests: 500, PriorityBelow: 100}, {Principal: "ci", Locks: 50}, {Namespace: "/", Locks: 100_000},
@@ -96,7 +96,7 @@ var (
 			},
 			{
 				Session: 8, State: client.StateJeopardy, Principal: "operator",
-				TTL: time.Hour, Grace: 24 * time.Minute, Silence: 15 * time.Minute, Waiters: 1,
+				TTL: time.Hour, Grace: 24 * time.Minute, Unresponsive: 15 * time.Minute, Waiters: 1,
 			},
 			{Session: 9, State: client.StateExpired, Ended: true, Principal: "operator", TTL: 36 * time.Hour, Grace: time.Hour},
 		},
@@ -217,27 +217,27 @@ func TestGolden(t *testing.T) {
 			n.Status.CountsHidden, n.Status.Sessions, n.Status.Locks, n.Status.Waiters, n.Status.LastToken = true, 0, 0, 0, 0
 			return WriteStatus(w, f, NewCluster([]Node{n}))
 		}},
-		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&rights)) }},
+		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&permissions)) }},
 		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&admin.Access{})) }},
 		{"left", func(w io.Writer, f Format) error {
 			return WriteLeftovers(w, f, Leftovers{Leftovers: []Leftover{
 				{Leftover: admin.Leftover{Path: "/a", Kind: admin.LeftoverLock, Token: 7, Principal: "team-a"}, Freed: true},
 				{Leftover: admin.Leftover{Path: "/a", Kind: admin.LeftoverLockDelay, Token: 8, Principal: "team-a"}},
 				{Leftover: admin.Leftover{Path: "/b", Kind: admin.LeftoverValue, Principal: "team-a"}, Problem: "the lock is not free"},
-			}, Read: rights.Read})
+			}, Read: permissions.Read})
 		}},
 		{"left_none", func(w io.Writer, f Format) error { return WriteLeftovers(w, f, Leftovers{}) }},
-		{"acl", func(w io.Writer, f Format) error { return WriteAccess(w, f, NewAccess(&rights)) }},
+		{"acl", func(w io.Writer, f Format) error { return WriteAccess(w, f, NewAccess(&permissions)) }},
 		{"acl_own", func(w io.Writer, f Format) error {
-			own := admin.Access{ACL: admin.ACL{Rules: rights.Rules[1:2]}, Principal: "team-a", Read: rights.Read}
+			own := admin.Access{ACL: admin.ACL{Rules: permissions.Rules[1:2]}, Principal: "team-a", Read: permissions.Read}
 			return WriteAccess(w, f, NewAccess(&own))
 		}},
 		{"acl_none", func(w io.Writer, f Format) error {
-			return WriteAccess(w, f, NewAccess(&admin.Access{Operator: true, Read: rights.Read}))
+			return WriteAccess(w, f, NewAccess(&admin.Access{Operator: true, Read: permissions.Read}))
 		}},
 		{"acl_change", func(w io.Writer, f Format) error {
 			return WriteAccessChange(w, f, AccessChange{
-				Removed: rights.Rules[1:2], Added: []admin.AccessRule{},
+				Removed: permissions.Rules[1:2], Added: []admin.AccessRule{},
 				Losses: []acledit.Loss{{
 					Principal: "team-a", Held: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"},
 					Waiting: []string{"/team-a/5"}, Everything: true,
@@ -255,10 +255,10 @@ func TestGolden(t *testing.T) {
 		}},
 		{"acl_test", func(w io.Writer, f Format) error {
 			return WriteAccessTest(w, f,
-				AccessTest{Principal: "team-a", Right: admin.RightValue, Path: "/team-a/1", Allowed: true, Rule: rights.Rules[1]})
+				AccessTest{Principal: "team-a", Permission: admin.PermissionValue, Path: "/team-a/1", Allowed: true, Rule: permissions.Rules[1]})
 		}},
 		{"acl_test_no", func(w io.Writer, f Format) error {
-			return WriteAccessTest(w, f, AccessTest{Principal: "team-b", Right: admin.RightValue, Path: "/team-a/1"})
+			return WriteAccessTest(w, f, AccessTest{Principal: "team-b", Permission: admin.PermissionValue, Path: "/team-a/1"})
 		}},
 		{"status_waits", func(w io.Writer, f Format) error {
 			wiped := node("n3", "follower", 0)
@@ -394,14 +394,14 @@ func TestTextsOfOthersAreHarmless(t *testing.T) {
 }
 
 // What `lockstep acl` prints can be loaded again.
-func TestPrintedRightsCanBeLoaded(t *testing.T) {
+func TestPrintedPermissionsCanBeLoaded(t *testing.T) {
 	for _, format := range []Format{YAML, JSON} {
 		var b bytes.Buffer
-		require.NoError(t, WriteAccess(&b, format, NewAccess(&rights)))
+		require.NoError(t, WriteAccess(&b, format, NewAccess(&permissions)))
 		got, version, err := acledit.Parse(b.Bytes())
 		require.NoError(t, err)
-		assert.Equal(t, rights.ACL, got)
-		assert.Equal(t, rights.Version, version)
+		assert.Equal(t, permissions.ACL, got)
+		assert.Equal(t, permissions.Version, version)
 	}
 }
 

@@ -25,21 +25,21 @@ type Routes struct {
 	Findings    []admin.Finding         `json:"findings"`
 }
 
-// Route is a range with its cluster. Its State is "served", "no owner" or "no answer".
+// Route is a range with its cluster. Its State is "served", "no owner" or "no response".
 type Route struct {
 	routes.Range
 	Cluster string `json:"cluster"`
 	State   string `json:"state"`
 }
 
-// RoutesCluster is a cluster of a federation. Its State is "active", "leaving", "unconfirmed" or "no answer".
+// RoutesCluster is a cluster of a federation. Its State is "active", "leaving", "unconfirmed" or "no response".
 type RoutesCluster struct {
 	Name      string   `json:"name"`
 	State     string   `json:"state"`
 	Addresses []string `json:"addresses"`
 }
 
-const noAnswer = "no answer"
+const noResponse = "no answer"
 
 // NewRoutes describes a federation, with the routes at and below a prefix. explain describes an error in one line.
 func NewRoutes(s *federation.Status, prefix string, explain func(error) string) Routes {
@@ -52,7 +52,7 @@ func NewRoutes(s *federation.Status, prefix string, explain func(error) string) 
 	unserved := s.Unserved()
 	var ownerless []string
 	for _, r := range s.Routes.Below(prefix) {
-		state := cmp.Or(onlyIf(silent[r.Cluster], noAnswer), onlyIf(slices.Contains(unserved, r), "no owner"), "served")
+		state := cmp.Or(onlyIf(silent[r.Cluster], noResponse), onlyIf(slices.Contains(unserved, r), "no owner"), "served")
 		v.addRoute(Route{r.Range, r.Cluster, state})
 	}
 	for _, r := range v.Routes {
@@ -73,7 +73,7 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 	state := m.State().String()
 	switch {
 	case m.Err != nil:
-		state = noAnswer
+		state = noResponse
 		v.Findings = append(v.Findings, admin.Finding{
 			Critical: true, What: prose.Capitalize(explain(m.Err)) + ".",
 			Remedy: `Start its nodes. If it is gone for good, see "Restoring a cluster" in docs/scaling.md.`,
@@ -190,7 +190,7 @@ func WriteMoves(w io.Writer, f Format, m Moves) error {
 	}
 	var p page
 	if m.Busy != nil {
-		p.inTheWay(m.Busy)
+		p.blockers(m.Busy)
 	}
 	if !m.DryRun || len(m.Steps) == 0 {
 		return p.print(w)
@@ -198,7 +198,7 @@ func WriteMoves(w io.Writer, f Format, m Moves) error {
 	for _, s := range m.Steps {
 		p.printf("Would move %s from %s to %s: %s (%s), %s in use.\n", s.Range.String(), s.From, s.To,
 			counted(s.State.Values, "value"), prose.Size(int64(s.State.ValueBytes)), counted(s.State.Busy, "lock"))
-		p.inTheWay(&s)
+		p.blockers(&s)
 	}
 	p.WriteString(whatCallersSee)
 	if slices.ContainsFunc(m.Steps, func(s MoveStep) bool { return s.Range.Prefix == routes.Root || s.Range.Prefix == "/redis" }) {
@@ -213,8 +213,8 @@ func WriteMoved(w io.Writer, s federation.Step) error {
 		counted(s.Copied, "value"), span(s.Paused))
 }
 
-// inTheWay lists the locks for which a step has to wait.
-func (p *page) inTheWay(s *MoveStep) {
+// blockers lists the locks for which a step has to wait.
+func (p *page) blockers(s *MoveStep) {
 	t, who := newTable("IN USE", "HOLDER", "SESSION>", "HELD>", "ENDS", "WAITERS>"), labelsOf(s.Sessions)
 	for _, l := range s.State.Locks {
 		for _, h := range l.Holders {

@@ -57,9 +57,9 @@ func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 		if at := l.Read.At(d.Time); !at.IsZero() {
 			when = at.Local().Format(time.DateTime)
 		}
-		what := fmt.Sprintf("%d requests waited for each other. The first was refused", d.Length)
+		what := fmt.Sprintf("%d requests waited for each other. The first was rejected", d.Length)
 		if d.Length == 1 {
-			what = "a request waited for a lock under which its own command ran. It was refused"
+			what = "a request waited for a lock under which its own command ran. It was rejected"
 		}
 		p.printf("%s: %s.\n", when, what)
 		for i, link := range d.Links {

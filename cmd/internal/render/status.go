@@ -19,8 +19,8 @@ type Node struct {
 	Status  *admin.Status `json:"status,omitempty"`
 	// Problem is why the node does not answer or does not participate in the cluster.
 	Problem string `json:"problem,omitempty"`
-	// Silent is set if nothing answers at the node's address, not even with a refusal.
-	Silent bool `json:"-"`
+	// Unreachable is set if nothing answers at the node's address, not even with a rejection.
+	Unreachable bool `json:"-"`
 	// OtherProtocol is set if the node speaks another version of the protocol.
 	OtherProtocol bool `json:"other_protocol,omitempty"`
 	// Lag is how many log entries the node is behind the most advanced node.
@@ -38,8 +38,8 @@ type Cluster struct {
 	Quorum bool   `json:"quorum"`
 	Leader string `json:"leader,omitempty"`
 	Nodes  []Node `json:"nodes"`
-	// Authorities lists the certificate authorities that any node trusts.
-	Authorities []Authority `json:"authorities,omitempty"`
+	// CAs lists the certificate authorities that any node trusts.
+	CAs []CA `json:"cas,omitempty"`
 	// SplitBrain is empty unless a node sees a split brain.
 	SplitBrain []SplitBrain `json:"split_brain,omitempty"`
 	// Warnings says what needs an operator soon: certificates that expire, disks that get full, and the like.
@@ -49,7 +49,7 @@ type Cluster struct {
 	Problem    string      `json:"problem,omitempty"`
 }
 
-// NewCluster combines the answers of the nodes.
+// NewCluster combines the responses of the nodes.
 func NewCluster(nodes []Node) Cluster {
 	c := Cluster{Nodes: nodes, SplitBrain: splitBrains(nodes)}
 	var furthest uint64
@@ -86,7 +86,7 @@ func NewCluster(nodes []Node) Cluster {
 			nodes[i].Problem = cmp.Or(n.Problem, n.Node+" is no longer a member of the cluster, but is still running: stop it")
 		}
 	}
-	c.Authorities = authorities(nodes)
+	c.CAs = cas(nodes)
 	return c
 }
 
@@ -101,7 +101,7 @@ func (c *Cluster) Position() (furthest client.Position) {
 }
 
 // indexOf returns the index in the log that a node has reached.
-func indexOf(s *admin.Status) uint64 { return logpos.Point(s.Position).Index() }
+func indexOf(s *admin.Status) uint64 { return logpos.Position(s.Position).Index() }
 
 // WriteStatus prints the status of the cluster.
 func WriteStatus(w io.Writer, f Format, c Cluster) error {

@@ -113,7 +113,7 @@ type TopLock struct {
 	Waiters uint32        `json:"waiters"`
 	Waited  time.Duration `json:"waited_ns"`
 	Waiter  string        `json:"waiter,omitempty"`
-	// Attempts shows callers that poll. If all of them have been refused for longer than the first waiter has waited, Waited is that time.
+	// Attempts shows callers that poll. If all of them have been rejected for longer than the first waiter has waited, Waited is that time.
 	Attempts client.Attempts `json:"attempts,omitzero"`
 	// Holders is the number of holders. Held is how long the first of them has held the lock, and Holder its client.
 	Holders int           `json:"holders"`
@@ -128,14 +128,14 @@ const minShownRate = 0.1
 
 // TopSession is a session with locks, waiting requests, or other requests.
 type TopSession struct {
-	Session   client.SessionID `json:"session"`
-	Cluster   string           `json:"cluster,omitempty"`
-	State     client.State     `json:"state"`
-	Label     string           `json:"label,omitempty"`
-	Principal string           `json:"principal"`
-	Grants    uint32           `json:"grants"`
-	Waiters   uint32           `json:"waiters"`
-	Silence   time.Duration    `json:"silence_ns,omitempty"`
+	Session      client.SessionID `json:"session"`
+	Cluster      string           `json:"cluster,omitempty"`
+	State        client.State     `json:"state"`
+	Label        string           `json:"label,omitempty"`
+	Principal    string           `json:"principal"`
+	Grants       uint32           `json:"grants"`
+	Waiters      uint32           `json:"waiters"`
+	Unresponsive time.Duration    `json:"unresponsive_ns,omitempty"`
 	// Requests is the recent number of requests per second, and Address where they come from.
 	Requests float64 `json:"requests_per_second"`
 	Address  string  `json:"address,omitempty"`
@@ -146,7 +146,7 @@ func (t *Top) AddLocks(found *inspect.FoundLocks) {
 	t.Locks, t.Read = nonNil(t.Locks), found.Read
 	who, now := labelsOf(found.Sessions), found.Read.Now
 	for _, l := range found.Locks {
-		idle := len(l.Holders) == 0 && l.Waiters == 0 && l.Attempts.Refused == 0 // a lock delay or a value
+		idle := len(l.Holders) == 0 && l.Waiters == 0 && l.Attempts.Rejected == 0 // a lock delay or a value
 		if idle || slices.ContainsFunc(t.Locks, func(known TopLock) bool { return known.Path == l.Path }) {
 			continue
 		}
@@ -163,7 +163,7 @@ func (t *Top) AddLocks(found *inspect.FoundLocks) {
 		if l.WaitingSession != 0 {
 			row.Waited, row.Waiter = max(t.Read.Passed(l.WaitingSince, now), 0), who.of(l.WaitingSession)
 		}
-		if since := l.Attempts.RefusedSince; since != 0 && (row.Waiter == "" || since < l.WaitingSince) {
+		if since := l.Attempts.RejectedSince; since != 0 && (row.Waiter == "" || since < l.WaitingSince) {
 			row.Waited, row.Waiter = max(t.Read.Passed(since, now), 0), "(polling)"
 		}
 		t.Locks = append(t.Locks, row)
@@ -180,7 +180,7 @@ func (t *Top) AddSessions(sessions []client.SessionInfo) {
 		if !s.Lease && (s.Grants+s.Waiters > 0 || s.Requests >= minShownRate) {
 			t.Sessions = append(t.Sessions, TopSession{
 				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: prose.Escape(s.Label), Principal: s.Principal,
-				Grants: s.Grants, Waiters: s.Waiters, Silence: s.Silence, Requests: s.Requests, Address: s.Address,
+				Grants: s.Grants, Waiters: s.Waiters, Unresponsive: s.Unresponsive, Requests: s.Requests, Address: s.Address,
 			})
 		}
 	}
@@ -199,7 +199,7 @@ func (t *Top) Sort(by TopOrder) {
 		return time.Duration(l.Waiters)
 	}
 	slices.SortStableFunc(t.Locks, func(a, b TopLock) int {
-		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Refused, a.Attempts.Refused),
+		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Rejected, a.Attempts.Rejected),
 			cmp.Compare(b.Held, a.Held), cmp.Compare(a.Path, b.Path))
 	})
 	slices.SortStableFunc(t.Sessions, func(a, b TopSession) int {
@@ -238,18 +238,18 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 		nodes.add(n.Node, n.Status.Role, number(n.Lag), number(n.Status.Clients), onlyIf(known, fmt.Sprintf("%.0f", rate)),
 			span(n.Status.Uptime), n.Status.Version)
 	}
-	locks := newTable("LOCK", "CLUSTER", "WAITERS>", "REFUSED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "ENDS", "HOLDER")
+	locks := newTable("LOCK", "CLUSTER", "WAITERS>", "REJECTED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "ENDS", "HOLDER")
 	for _, l := range t.Locks {
 		holder := l.Holder + onlyIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
-		locks.add(l.Path, l.Cluster, number(l.Waiters), refusedShare(l.Attempts), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
+		locks.add(l.Path, l.Cluster, number(l.Waiters), rejectedShare(l.Attempts), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
 			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.Held)), l.Ends, holder)
 	}
-	locks.column("REFUSED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Attempts.Refused > 0 }))
+	locks.column("REJECTED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Attempts.Rejected > 0 }))
 	locks.column("ENDS", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Ends != "" }))
 	sessions := newTable("SESSION>", "CLUSTER", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "SILENT>", "LABEL", "PRINCIPAL", "ADDRESS")
 	for _, s := range t.Sessions {
 		sessions.add(number(s.Session), s.Cluster, s.State.String(), number(s.Grants), number(s.Waiters), perSecond(s.Requests),
-			onlyIf(s.Silence > 0, span(s.Silence)), s.Label, s.Principal, s.Address)
+			onlyIf(s.Unresponsive > 0, span(s.Unresponsive)), s.Label, s.Principal, s.Address)
 	}
 	locks.column("CLUSTER", len(t.Clusters) > 0)
 	sessions.column("CLUSTER", len(t.Clusters) > 0)

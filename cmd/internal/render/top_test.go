@@ -19,7 +19,7 @@ func busy() Top {
 		Period:  2 * time.Second, Grants: 1234.5, Requests: map[string]float64{"n1": 2469, "n2": 0.4}, Read: waiters.Read,
 	}
 	t.Cluster.Nodes[0].Status.Clients = 12
-	t.Principals = NewUsage(&rights).Principals
+	t.Principals = NewUsage(&permissions).Principals
 	found := inspect.FoundLocks{Sessions: append(sessions.Sessions, waiters.Sessions...), Read: waiters.Read}
 	found.Read.Now = waiters.Now
 	for _, l := range locks.Locks {
@@ -29,7 +29,7 @@ func busy() Top {
 		found.Locks = append(found.Locks, l)
 	}
 	found.Locks = append(found.Locks, client.LockInfo{
-		Path: "/redis/0/hot", Holders: locks.Locks[0].Holders[:1], Attempts: client.Attempts{Granted: 9, Refused: 91, RefusedSince: 1},
+		Path: "/redis/0/hot", Holders: locks.Locks[0].Holders[:1], Attempts: client.Attempts{Granted: 9, Rejected: 91, RejectedSince: 1},
 	})
 	t.AddLocks(&found)
 	t.AddSessions(found.Sessions)

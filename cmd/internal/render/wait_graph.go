@@ -67,8 +67,8 @@ func (t treeWriter) lock(l *inspect.BlockingLock) outline {
 	if l.MoreRequests > 0 {
 		o.add(counted(l.MoreRequests, "more request"))
 	}
-	if a := l.Attempts; a.RefusedSince != 0 {
-		o.add("callers that do not wait have been refused for " + t.since(a.RefusedSince) + " (" + counted(a.Refused, "recent attempt") + ")")
+	if a := l.Attempts; a.RejectedSince != 0 {
+		o.add("callers that do not wait have been rejected for " + t.since(a.RejectedSince) + " (" + counted(a.Rejected, "recent attempt") + ")")
 	}
 	return o
 }
@@ -112,11 +112,11 @@ func (t treeWriter) request(r *inspect.BlockedRequest, path string) outline {
 	return o
 }
 
-// refusedShare formats how many of the recent attempts were refused, or returns "" if none was.
-func refusedShare(a client.Attempts) string {
-	if a.Refused == 0 {
+// rejectedShare formats how many of the recent attempts were rejected, or returns "" if none was.
+func rejectedShare(a client.Attempts) string {
+	if a.Rejected == 0 {
 		return ""
 	}
-	all := a.Granted + a.Refused
-	return fmt.Sprintf("%d%% of %d", max(100*a.Refused/all, 1), all)
+	all := a.Granted + a.Rejected
+	return fmt.Sprintf("%d%% of %d", max(100*a.Rejected/all, 1), all)
 }

@@ -26,7 +26,7 @@ func TestWaitGraphIsATree(t *testing.T) {
 		Sessions: []client.SessionInfo{{Session: 1, Label: "ci-7"}, {Session: 2, Label: "evil\n\x1b[2J"}},
 		Roots: []inspect.BlockingLock{
 			{Path: "/a", Deadlock: true, Holders: heldBy(1), Waiters: 5, MoreRequests: 3, Requests: waits(2, "/a", inner)},
-			{Path: "/key", Holders: heldBy(0), Attempts: client.Attempts{Refused: 91, RefusedSince: 3 * minute}},
+			{Path: "/key", Holders: heldBy(0), Attempts: client.Attempts{Rejected: 91, RejectedSince: 3 * minute}},
 			{Path: "/c/d", LockDelay: &client.LockDelayInfo{Until: 6 * minute}, Waiters: 1, Requests: waits(3, "/c")},
 			{Waiters: 1, Requests: waits(4, "/e/f")},
 		},
@@ -41,7 +41,7 @@ func TestWaitGraphIsATree(t *testing.T) {
 └─ 3 more requests
 
 /key is held by an ended session for 4m (exclusive)
-└─ callers that do not wait have been refused for 2m (91 recent attempts)
+└─ callers that do not wait have been rejected for 2m (91 recent attempts)
 
 /c/d is closed by a lock delay that ends in 1m; 1 waiter
 └─ session 3 has waited 5m for /c (shared)

@@ -16,7 +16,7 @@ func (c *Cluster) HealthWarnings() (all []string) {
 	return all
 }
 
-// Expiries returns warnings for the certificates of nodes and authorities that have expired or will do so soon.
+// Expiries returns warnings for the certificates of nodes and CAs that have expired or will do so soon.
 func (c *Cluster) Expiries(now time.Time) (all []string) {
 	for _, w := range diagnosis.Expiries(c.message(), now) {
 		all = append(all, w.What) // WriteStatus prints one remedy for all of them
@@ -51,8 +51,8 @@ func statusMessage(s *admin.Status) *lockstepv1.Status {
 	}
 	if s.Certificates != nil {
 		own := &lockstepv1.Certificates{NotAfterS: s.Certificates.ValidUntil.Unix()}
-		for _, a := range s.Certificates.Authorities {
-			own.Authorities = append(own.Authorities, &lockstepv1.Authority{Id: a.ID, Name: a.Name, NotAfterS: a.ValidUntil.Unix()})
+		for _, a := range s.Certificates.CAs {
+			own.Cas = append(own.Cas, &lockstepv1.CA{Id: a.ID, Name: a.Name, NotAfterS: a.ValidUntil.Unix()})
 		}
 		m.Certificates = own
 	}

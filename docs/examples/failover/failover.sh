@@ -15,7 +15,7 @@ start() { pg_ctl start -D "$PGDATA" "$@"; }
 stop() { ! running || pg_ctl stop; }
 commits_wait_for() { sql "ALTER SYSTEM SET synchronous_standby_names = '$1'" -c 'SELECT pg_reload_conf()' >/dev/null; }
 
-# record is the fence: Lockstep refuses the token of a deposed primary, and that ends its term.
+# record is the fence: Lockstep rejects the token of a deposed primary, and that ends its term.
 record() { lockstep set "$LOCK" "$1" --token "$LOCKSTEP_TOKEN" >/dev/null; }
 
 # standby tests whether the standby is streaming, and meets a condition. It ends the term if this server does not answer.

@@ -99,7 +99,7 @@ func (b bank) transfer(ctx context.Context, from, to string, amount int) error {
 		if err := b.prepare(ctx, tx, 1, g.At(target), to, amount); err != nil {
 			return err
 		}
-		// This is the commit point. Lockstep refuses the write if the lock has passed on.
+		// This is the commit point. Lockstep rejects the write if the lock has passed on.
 		if _, err := g.At(tx).SetValue(ctx, []byte("commit")); err != nil {
 			return err
 		}

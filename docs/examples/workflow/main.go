@@ -83,7 +83,7 @@ func (s step) attempt(ctx context.Context, db *sql.DB, g *client.Grant, flow str
 	if _, err := tx.ExecContext(ctx, "SET LOCAL idle_in_transaction_session_timeout = '15s'"); err != nil {
 		return false, err
 	}
-	// The fence comes before the read. It waits for an earlier worker's open transaction, and refuses that worker's later ones.
+	// The fence comes before the read. It waits for an earlier worker's open transaction, and rejects that worker's later ones.
 	if _, err := tx.ExecContext(ctx, "SELECT lockstep_fence($1, $2, $3)", g.Path(), g.Token(), g.Floor()); err != nil {
 		return false, err
 	}

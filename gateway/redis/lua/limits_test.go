@@ -113,7 +113,7 @@ func filled(head, part string) string {
 	return head + strings.Repeat(part, (MaxSource-len(head))/len(part))
 }
 
-func TestHostileSyntaxIsRefused(t *testing.T) {
+func TestHostileSyntaxIsRejected(t *testing.T) {
 	names := "a"
 	for i := range maxUpvalues {
 		names += fmt.Sprint(",a", i)

@@ -32,7 +32,7 @@ func TestRedisAgrees(t *testing.T) {
 	ask(t, "set", "held", "token")
 	eachScript(t, func(t *testing.T, source string) string {
 		if loaded := ask(t, "script", "load", source); loaded.Kind == Error {
-			return refusal(loaded.Text)
+			return rejection(loaded.Text)
 		}
 		return show(ask(t, slices.Concat([]string{"eval", source, "2"}, testKeys, testArgs)...))
 	})

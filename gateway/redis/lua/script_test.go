@@ -84,8 +84,8 @@ func show(r Reply) string {
 	return "null"
 }
 
-// refusal leaves out the words of a syntax error, which are not always those of Redis.
-func refusal(message string) string {
+// rejection leaves out the words of a syntax error, which are not always those of Redis.
+func rejection(message string) string {
 	if found := regexp.MustCompile(`user_script:(\d+)`).FindStringSubmatch(message); found != nil {
 		return "wrong syntax in line " + found[1]
 	}
@@ -102,7 +102,7 @@ func TestScriptsGiveTheRecordedReplies(t *testing.T) {
 	eachScript(t, func(t *testing.T, source string) string {
 		s, err := Compile(source)
 		if err != nil {
-			return refusal(err.Error())
+			return rejection(err.Error())
 		}
 		first := outcome(s)
 		var others sync.WaitGroup

@@ -49,7 +49,7 @@ export function asFailure(error: unknown): Failure {
   return new Failure(
     "unavailable",
     "",
-    ownCommand ? '"lockstep page" has stopped, or cannot be reached' : `${location.host} does not answer`,
+    ownCommand ? '"lockstep ui" has stopped, or cannot be reached' : `${location.host} does not answer`,
   );
 }
 

@@ -34,7 +34,7 @@ const views: { name: string; tab?: string; View: FunctionComponent<ViewProps> }[
   { name: "routes", tab: "Routes", View: Routes },
 ];
 
-/** redeem turns a ticket of `lockstep page` into a key (see loopback.Tickets). A used or forged ticket logs nobody out. */
+/** redeem turns a ticket of `lockstep ui` into a key (see loopback.Tickets). A used or forged ticket logs nobody out. */
 async function redeem(ticket: string): Promise<void> {
   const key = `${encodeURIComponent(ticket)}.${randomSecret()}`;
   const failure = await home.check(key).catch(asFailure);

@@ -1,4 +1,4 @@
-// The secret that requests carry: a password, or a key of `lockstep page`. It lasts as long as its tab, and open tabs share it.
+// The secret that requests carry: a password, or a key of `lockstep ui`. It lasts as long as its tab, and open tabs share it.
 // It is not a cookie, because browsers send a host's cookies to all of its ports.
 import { Store } from "./store";
 

@@ -133,7 +133,7 @@ export function Unreached() {
             <a href={`https://${entry?.addresses?.[0]}/${location.hash}`}>cluster {name}</a>
           </>
         ))}
-        . <code>lockstep page</code> shows all of them.
+        . <code>lockstep ui</code> shows all of them.
       </Notice>
     )
   );

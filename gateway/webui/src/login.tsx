@@ -48,7 +48,7 @@ function PasswordForm({ ended }: { ended: string }) {
       <p class="muted">An operator can issue a password:</p>
       <Command line="lockstep passwords issue NAME" />
       <p class="muted">If the command line works on your machine, you need none:</p>
-      <Command line="lockstep page" />
+      <Command line="lockstep ui" />
     </form>
   );
 }

@@ -170,7 +170,7 @@ export function JobLink({ link = "" }: { link?: string }) {
 }
 
 /** silence returns how long the service has not heard from a session. */
-export const silence = (s: v1.SessionInfoJson) => Math.max(ms(s.heardNs), ms(s.silenceNs));
+export const silence = (s: v1.SessionInfoJson) => Math.max(ms(s.heardNs), ms(s.unresponsiveNs));
 
 /** GrantBadges shows what is unusual about a grant. */
 export function GrantBadges({ at, grant }: { at: Snapshot; grant: v1.GrantJson }) {

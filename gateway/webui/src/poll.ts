@@ -18,7 +18,7 @@ export async function whenVisible(): Promise<void> {
 
 /**
  * usePoll calls load again and again while the tab is visible, with a pause in milliseconds. It begins anew when the key changes.
- * It stops at a failure that repeating cannot mend, because each refusal is a line in the audit log.
+ * It stops at a failure that repeating cannot mend, because each rejection is a line in the audit log.
  */
 export function usePoll<T>(load: () => Promise<T>, pause: number, key = ""): Polled<T> {
   const [state, setState] = useState<Polled<T>>({});

@@ -11,7 +11,7 @@ test("without a quorum the page says that it is stale, and it recovers from rest
 
     rig.signal("SIGSTOP", "n1", "n2");
     await shows(events, /interrupted/, ".totals");
-    const page = await rig.open(await rig.start("lockstep", "page").printed(/(http:\S+)/));
+    const page = await rig.open(await rig.start("lockstep", "ui").printed(/(http:\S+)/));
     await shows(page, /no quorum/, ".health");
     await page.getByRole("link", { name: "What to do" }).click();
     await shows(page, /n1 no answer .* n2 no answer .* n3 .* Disk/, ".nodes");
@@ -35,7 +35,7 @@ test("without a quorum the page says that it is stale, and it recovers from rest
 
 test("ten tabs get every event once, and leave connections for an eleventh", () =>
   Rig.run(async (rig) => {
-    const page = await rig.open(await rig.start("lockstep", "page").printed(/(http:\S+)/));
+    const page = await rig.open(await rig.start("lockstep", "ui").printed(/(http:\S+)/));
     await shows(page, /Nobody is waiting/);
     const tabs = [];
     while (tabs.length < 10) {

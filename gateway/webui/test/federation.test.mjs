@@ -9,7 +9,7 @@ async function withLocks(rig) {
   await rig.lease("/deploy", "ci-7");
   await rig.api("ClusterService/GetRoutes", {});
   await rig.api("LeaseService/Acquire", { path: "/orders/42", label: "shop", ttlMs: 3_600_000 }, { "Lockstep-Cluster": "b" });
-  const page = await rig.open(await rig.start("lockstep", "page").printed(/(http:\S+)/));
+  const page = await rig.open(await rig.start("lockstep", "ui").printed(/(http:\S+)/));
   await shows(page, /Cluster a .* Nobody is waiting .* Cluster b .* Nobody is waiting/);
   return [page, page.url()];
 }

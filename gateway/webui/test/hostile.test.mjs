@@ -20,7 +20,7 @@ async function startNginx(rig) {
   const address = `127.0.0.1:${unused.address().port}`;
   unused.close();
   let config = codeIn("http.md", "nginx")
-    .replace(/ +location .*\n.*\n/, codeIn("page.md", "nginx"))
+    .replace(/ +location .*\n.*\n/, codeIn("web-ui.md", "nginx"))
     .replace("443", address)
     .replace("/etc/lockstep/ca.pem", `${rig.dir}/data/client/ca.pem`)
     .replaceAll("/etc/lockstep", rig.dir);
@@ -117,7 +117,7 @@ test("neither a link nor injected markup runs a script", () =>
 
 test("other sites and other users cannot use the page", () =>
   Rig.run(async (rig) => {
-    const command = rig.start("lockstep", "page");
+    const command = rig.start("lockstep", "ui");
     const ticket = await command.printed(/(http:\S+)/);
     const own = await rig.open(ticket);
     await shows(own, /Nobody is waiting/);
@@ -149,7 +149,7 @@ test("other sites and other users cannot use the page", () =>
     await shows(site, /Nobody is waiting/);
     command.kill("SIGINT");
     assert.equal(await command.ended, 0);
-    await shows(own, /"lockstep page" has stopped/);
+    await shows(own, /"lockstep ui" has stopped/);
   }));
 
 test("a password shows what its principal may see and do, at a node and under a prefix", () =>

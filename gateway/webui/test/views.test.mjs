@@ -34,7 +34,7 @@ test("a blocked deployment among 10,000 locks is traced to its holder and freed 
     await eventually(async () => (await rig.shell("lockstep waiters")).includes("/zz/db"));
     const deployment = rig.start("lockstep", "lock", "/zz/deploy", "--", "true");
 
-    const page = await rig.open(await rig.start("lockstep", "page").printed(/(http:\S+)/));
+    const page = await rig.open(await rig.start("lockstep", "ui").printed(/(http:\S+)/));
     await shows(
       page,
       new RegExp(`^/zz/db held by .*\\[${migration.pid}].* 2 blocked .* ties up /zz/deploy, .*\\[${deployment.pid}]`),
@@ -54,7 +54,7 @@ test("deadlocks are found, whether the service has broken them or not", () =>
     const page = await rig.open(`${rig.url}#/deadlocks`);
     await shows(page, /No recent deadlocks/);
     await rig.deadlock(["/bank/a", "/bank/b"], ["debit", "credit"]);
-    await shows(page, /credit was refused \/bank\/a/);
+    await shows(page, /credit was rejected \/bank\/a/);
     await rig.shell("lockstep policy /old --deadlocks timeout");
     await rig.deadlock(["/old/a", "/old/b"], ["import", "export"]);
     await shows(page, /These wait until/);

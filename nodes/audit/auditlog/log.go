@@ -66,7 +66,7 @@ type Log struct {
 	stopOnce  sync.Once
 	written   sync.WaitGroup
 
-	// thinned counts the refusals that the collector has left out. counting keeps it in step with the collector's count.
+	// thinned counts the rejections that the collector has left out. counting keeps it in step with the collector's count.
 	counting sync.Mutex
 	thinned  uint64
 
@@ -205,12 +205,12 @@ func (l *Log) Note(r audit.Record) {
 	defer l.counting.Unlock()
 	before := l.Dropped()
 	l.Collector.Note(r)
-	if (r.Action == audit.Refused || r.Action == audit.ConnectionRefused) && l.Dropped() > before {
+	if (r.Action == audit.Rejected || r.Action == audit.ConnectionRejected) && l.Dropped() > before {
 		l.thinned++
 	}
 }
 
-// Lost implements audit.Log. Refusals that came too fast are not a loss: anybody can cause them, and the log counts them.
+// Lost implements audit.Log. Rejections that came too fast are not a loss: anybody can cause them, and the log counts them.
 func (l *Log) Lost() uint64 {
 	l.counting.Lock()
 	defer l.counting.Unlock()

@@ -278,47 +278,47 @@ func TestPositionSaysWhatANodeHasSeen(t *testing.T) {
 }
 
 // Anybody may search, and each search costs time and disk bandwidth. A search that has no turn says that it has not begun:
-// its answer must not look like that of an empty log.
+// its response must not look like that of an empty log.
 func TestSearchesAreLimited(t *testing.T) {
 	l := opened(t, config(t))
 	defer l.Close()
 	l.searching <- struct{}{} // a long search
-	type answer struct {
+	type response struct {
 		found audit.Found
 		err   error
 	}
-	answers := make(chan answer, 2*maxSearches)
-	for range cap(answers) {
+	responses := make(chan response, 2*maxSearches)
+	for range cap(responses) {
 		go func() {
 			found, err := l.Search(t.Context(), audit.Query{Prefix: "/", Limit: 1, Timeout: time.Second / 4})
-			answers <- answer{found, err}
+			responses <- response{found, err}
 		}()
 	}
-	refused := 0
-	for range cap(answers) {
-		a := <-answers
+	rejected := 0
+	for range cap(responses) {
+		a := <-responses
 		if a.err != nil {
 			require.ErrorIs(t, a.err, errBusy)
-			refused++
+			rejected++
 			continue
 		}
 		require.True(t, a.found.More())
 		require.Empty(t, a.found.Missing)
 	}
-	require.GreaterOrEqual(t, refused, maxSearches, "these do not even wait")
+	require.GreaterOrEqual(t, rejected, maxSearches, "these do not even wait")
 	<-l.searching
 	found, err := l.Search(t.Context(), audit.Query{Prefix: "/", Limit: 1})
 	require.NoError(t, err)
 	require.False(t, found.More())
 }
 
-// Anybody can cause refusals. They must not raise the warning that the log has lost records.
-func TestThinnedRefusalsAreNoLoss(t *testing.T) {
+// Anybody can cause rejections. They must not raise the warning that the log has lost records.
+func TestThinnedRejectionsAreNoLoss(t *testing.T) {
 	l := opened(t, config(t))
 	require.NoError(t, l.Close()) // nobody takes the records from now on
 	for range 1000 {
-		l.Note(audit.Record{Action: audit.Refused, Principal: "mallory"})
-		l.Note(audit.Record{Action: audit.ConnectionRefused})
+		l.Note(audit.Record{Action: audit.Rejected, Principal: "mallory"})
+		l.Note(audit.Record{Action: audit.ConnectionRejected})
 	}
 	thinned := l.Dropped()
 	require.NotZero(t, thinned)

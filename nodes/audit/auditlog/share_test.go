@@ -85,7 +85,7 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 			flood(l, "mallory", records/2/victims)
 			l.Note(audit.Record{Action: audit.Revoked, Principal: "mallory", By: "alice", Path: "/orders"})
 		}
-		l.Note(audit.Record{Action: audit.RightsSet, Principal: "mallory", Reason: "+ mallory may admin at /"})
+		l.Note(audit.Record{Action: audit.PermissionsSet, Principal: "mallory", Reason: "+ mallory may admin at /"})
 		l.Note(audit.Record{Action: audit.Broken, Principal: "user1", By: "mallory", Path: "/orders"})
 		flood(l, "mallory", records/2)
 
@@ -96,7 +96,7 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 			}
 			got, _ := search(t, l, audit.Query{Principal: "alice"})
 			assert.Len(t, got, victims, "mallory has displaced what was done to it")
-			for _, action := range []audit.Action{audit.RightsSet, audit.Broken} {
+			for _, action := range []audit.Action{audit.PermissionsSet, audit.Broken} {
 				got, missing := search(t, l, audit.Query{Actions: []audit.Action{action}})
 				assert.Len(t, got, 1, action)
 				assert.LessOrEqual(t, len(missing), 1, "nothing like this is missing since the log began")

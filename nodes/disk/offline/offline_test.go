@@ -82,7 +82,7 @@ func lastChange(t *testing.T, path string) time.Time {
 	return info.ModTime()
 }
 
-func TestDirectoryWithContentsIsRefused(t *testing.T) {
+func TestDirectoryWithContentsIsRejected(t *testing.T) {
 	directory, begun := create(t)
 	_, err := Create(directory, state(), config(noon), quiet)
 	require.ErrorIs(t, err, disk.ErrNotEmpty)
@@ -160,7 +160,7 @@ func TestInterruptedRenewalLosesNothing(t *testing.T) {
 	}
 }
 
-func TestRunningAndMissingNodesAreRefused(t *testing.T) {
+func TestRunningAndMissingNodesAreRejected(t *testing.T) {
 	directory, _ := create(t)
 	cfg := disk.DefaultConfig()
 	cfg.Directory, cfg.Identity, cfg.MinFree = directory, disk.Identity{Cluster: "orders", Node: "n1"}, 0

@@ -19,7 +19,7 @@ type Config struct {
 	// Interval is how often a follower checks whether the leader has sent anything. If not, it asks the leader
 	// whether it still leads. It must be positive.
 	Interval time.Duration
-	// Misses is how many of these checks in a row must find neither a message nor an answer before the follower
+	// Misses is how many of these checks in a row must find neither a message nor a response before the follower
 	// considers the leader dead. It must be positive. If the leader has recently been slower than that allows, more are
 	// needed.
 	Misses int
@@ -57,7 +57,7 @@ type Raft interface {
 type Deps struct {
 	// Voters returns the IDs of the voters, including this node if it is one.
 	Voters func() []string
-	// Ask asks a node for its view. It calls reply at most once, and with nil if there is no answer.
+	// Ask asks a node for its view. It calls reply at most once, and with nil if there is no response.
 	Ask    func(node string, reply func(*lockstepv1.ViewReply))
 	Clock  clockwork.Clock
 	Logger *slog.Logger
@@ -75,7 +75,7 @@ type Detector struct {
 	term   uint64
 	leader string
 	// heard is set when the leader has answered since the last tick. misses counts the ticks in a row without
-	// an answer.
+	// a response.
 	heard   bool
 	misses  int
 	contact time.Time

@@ -26,7 +26,7 @@ type cluster struct {
 	nodes map[string]*node
 	// delay is how long a node takes to answer. A negative delay means that it never does.
 	delay map[string]time.Duration
-	// deaf holds the nodes that get no answers from the leader.
+	// deaf holds the nodes that get no responses from the leader.
 	deaf map[string]bool
 }
 
@@ -117,7 +117,7 @@ func play(t *testing.T, f func(t *testing.T, c *cluster)) {
 		c.expect(t, 0, 0, "while the leader answers")
 		f(t, c)
 		cancel()
-		mono.Sleep(time.Minute) // for late answers
+		mono.Sleep(time.Minute) // for late responses
 	})
 }
 

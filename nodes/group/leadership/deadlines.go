@@ -14,7 +14,7 @@ const (
 	// tickEvery is how long the log may go without an entry while a deadline is pending. It bounds
 	// the log time that a change of leader can lose.
 	tickEvery = time.Second
-	// retryEvery is how long the leader waits before it repeats a proposal that Raft refused within
+	// retryEvery is how long the leader waits before it repeats a proposal that Raft rejected within
 	// the term. Raft does so while it tries to transfer leadership.
 	retryEvery = 50 * time.Millisecond
 )
@@ -56,7 +56,7 @@ func (t *Leadership) nextDeadline() (clockwork.Timer, <-chan time.Time) {
 // deadline returns when there is something to propose, or expiry.Never.
 func (t *Leadership) deadline() expiry.Instant {
 	at := t.expiries.Next()
-	if len(t.refused) > 0 {
+	if len(t.rejected) > 0 {
 		at = min(at, t.pause)
 	}
 	if t.hasDue && !t.ticking {
@@ -79,8 +79,8 @@ func (t *Leadership) actOnDeadlines() {
 	decisions := t.expiries.Advance(now)
 	t.observeExpiries(decisions, late)
 	if now >= t.pause {
-		decisions = append(t.refused, decisions...)
-		t.refused = nil
+		decisions = append(t.rejected, decisions...)
+		t.rejected = nil
 	}
 	for _, d := range decisions {
 		if t.SubmitOwn(t.command(d), decided{t, d}) != nil {
@@ -108,7 +108,7 @@ func (t *Leadership) command(d expiry.Decision) engine.Command {
 	if d.Expire {
 		return &engine.ExpireSession{Term: t.term, Session: d.Session}
 	}
-	return &engine.Silent{Term: t.term, Session: d.Session, Observed: d.Observed}
+	return &engine.Unresponsive{Term: t.term, Session: d.Session, Observed: d.Observed}
 }
 
 // decided is the completion of an expiry table decision. The effects of the decision arrive as
@@ -128,8 +128,8 @@ func (c decided) Failed(error) {
 	if !c.decision.Expire {
 		return
 	}
-	probe.Reached(probe.LeadershipExpiryRefused)
-	c.leadership.again(func() { c.leadership.refused = append(c.leadership.refused, c.decision) })
+	probe.Reached(probe.LeadershipExpiryRejected)
+	c.leadership.again(func() { c.leadership.rejected = append(c.leadership.rejected, c.decision) })
 }
 
 type ticked struct{ leadership *Leadership }
@@ -144,7 +144,7 @@ func (c ticked) Decided(engine.Result) {
 
 // Failed implements propose.Completion.
 func (c ticked) Failed(error) {
-	probe.Reached(probe.LeadershipTickRefused)
+	probe.Reached(probe.LeadershipTickRejected)
 	c.leadership.again(func() { c.leadership.ticking = false })
 }
 

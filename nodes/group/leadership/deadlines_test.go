@@ -42,7 +42,7 @@ func TestEarlierDeadlineWakesTheWatcher(t *testing.T) {
 func TestStallIsForgivenToASessionThatIsNotDueFirst(t *testing.T) {
 	with, mono := clocks.Steady(), clockwork.NewFakeClock()
 	with.Mono = mono
-	playOn(t, with, func(t *testing.T, s *fakeRaft) {
+	simulateOn(t, with, func(t *testing.T, s *fakeRaft) {
 		s.become(2, true)
 		require.IsType(t, &engine.Keys{}, s.decide(&engine.ChangeKeys{
 			SecretHash: [32]byte{9}, Principal: "p", Keys: []engine.KeyChange{{Path: "/a", Action: engine.KeyPut, Hold: time.Hour}},

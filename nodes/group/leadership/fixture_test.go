@@ -35,7 +35,7 @@ type fakeRaft struct {
 	index   uint64
 	held    bool // proposed entries stay in flight
 	flight  []inFlight
-	refuse  error
+	reject  error
 	voters  []string
 }
 
@@ -65,14 +65,14 @@ func (s *fakeRaft) Voters() []string               { return s.voters }
 func (s *fakeRaft) Propose(data []byte, _ ...byte) *raftwire.Proposal {
 	p, settle := raftwire.NewProposal()
 	s.mu.Lock()
-	refuse, held := s.refuse, s.held
+	reject, held := s.reject, s.held
 	if held {
 		s.flight = append(s.flight, inFlight{data, settle})
 	}
 	s.mu.Unlock()
 	switch {
-	case refuse != nil:
-		settle(nil, 0, 0, refuse)
+	case reject != nil:
+		settle(nil, 0, 0, reject)
 	case !held:
 		s.commit(inFlight{data, settle})
 	}
@@ -106,20 +106,20 @@ func (s *fakeRaft) hold(held bool) []inFlight {
 	return flight
 }
 
-func (s *fakeRaft) refusing(err error) {
+func (s *fakeRaft) rejecting(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refuse = err
+	s.reject = err
 }
 
 // play runs f with the Tracker of node n1 in virtual time.
 func play(t *testing.T, f func(t *testing.T, s *fakeRaft)) {
 	t.Helper()
-	playOn(t, clocks.Steady(), f)
+	simulateOn(t, clocks.Steady(), f)
 }
 
-// playOn is play with the given clocks.
-func playOn(t *testing.T, with clocks.Clocks, f func(t *testing.T, s *fakeRaft)) {
+// simulateOn is play with the given clocks.
+func simulateOn(t *testing.T, with clocks.Clocks, f func(t *testing.T, s *fakeRaft)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		logger := slog.New(slog.NewTextHandler(io.Discard, nil))

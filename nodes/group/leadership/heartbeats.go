@@ -116,12 +116,12 @@ type revival struct {
 }
 
 // Decided implements propose.Completion. It needs no quorum check: the entry was committed in this
-// term, otherwise the command would have been refused.
+// term, otherwise the command would have been rejected.
 func (r *revival) Decided(result engine.Result) {
 	state := expiry.Expiring
 	r.leadership.mu.Lock()
 	r.leadership.revived(r.id)
-	if _, refused := result.(*engine.Refused); !refused {
+	if _, rejected := result.(*engine.Rejected); !rejected {
 		state = r.leadership.expiries.Alive(r.id, r.silences, r.receipt)
 		r.leadership.tookSince(r.receipt)
 	}

@@ -43,10 +43,10 @@ type Leadership struct {
 	expiries *expiry.Table
 	// reviving counts the pending Alives of each session.
 	reviving map[engine.SessionID]int
-	// refused holds expiries that Raft refused. They and refused ticks are proposed again, but not
+	// rejected holds expiries that Raft rejected. They and rejected ticks are proposed again, but not
 	// before pause.
-	refused []expiry.Decision
-	pause   expiry.Instant
+	rejected []expiry.Decision
+	pause    expiry.Instant
 	// due is the engine's next deadline, valid if hasDue. stamped is the log time of the last
 	// entry. ticking is set while a Tick is pending.
 	due     engine.LogTime
@@ -147,5 +147,5 @@ func (t *Leadership) ping() {
 	}
 }
 
-// Answered passes a voter's reply to this leadership's quorum checks.
-func (t *Leadership) Answered(node string, term, nonce uint64) { t.rounds.Answer(node, term, nonce) }
+// Responded passes a voter's reply to this leadership's quorum checks.
+func (t *Leadership) Responded(node string, term, nonce uint64) { t.rounds.Response(node, term, nonce) }

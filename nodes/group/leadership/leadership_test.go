@@ -63,7 +63,7 @@ func TestTakeLeadershipCommittedInALaterTermBeginsNothing(t *testing.T) {
 	})
 }
 
-func TestDecisionsOfAnEarlierLeadershipAreRefused(t *testing.T) {
+func TestDecisionsOfAnEarlierLeadershipAreRejected(t *testing.T) {
 	play(t, func(t *testing.T, s *fakeRaft) {
 		s.become(2, true)
 		id := s.open(1)
@@ -75,7 +75,7 @@ func TestDecisionsOfAnEarlierLeadershipAreRefused(t *testing.T) {
 		s.become(3, true)
 		s.commit(flight[0])
 		info, _ := s.session(id)
-		assert.Zero(t, info.Silence, "observed in term 2, committed in term 3")
+		assert.Zero(t, info.Unresponsive, "observed in term 2, committed in term 3")
 	})
 }
 
@@ -99,9 +99,9 @@ func TestEntryOfAnEarlierTermBeginsNothing(t *testing.T) {
 	})
 }
 
-// An Alive that the engine refuses does not undo silence. A later leader still counts the silence
+// An Alive that the engine rejects does not undo silence. A later leader still counts the silence
 // against the session.
-func TestRefusedAliveAcknowledgesNothing(t *testing.T) {
+func TestRejectedAliveAcknowledgesNothing(t *testing.T) {
 	play(t, func(t *testing.T, s *fakeRaft) {
 		s.become(2, true)
 		id := s.open(1)
@@ -167,7 +167,7 @@ func TestNewLeadershipGivesATTLLessRecordedSilence(t *testing.T) {
 		s.pass(6 * time.Second) // two steps of 2.5 s are in the log
 		synctest.Wait()
 		info, _ := s.session(id)
-		require.Equal(t, 5*time.Second, info.Silence)
+		require.Equal(t, 5*time.Second, info.Unresponsive)
 		s.become(3, true)
 		s.pass(5*time.Second - time.Millisecond)
 		synctest.Wait()
@@ -282,17 +282,17 @@ func TestTicksComeWhenSomethingIsDue(t *testing.T) {
 	})
 }
 
-func TestExpiryIsProposedAgainWhenRaftRefusesIt(t *testing.T) {
+func TestExpiryIsProposedAgainWhenRaftRejectsIt(t *testing.T) {
 	play(t, func(t *testing.T, s *fakeRaft) {
 		s.become(2, true)
 		id := s.open(1)
 		s.pass(ttl - time.Second)
 		synctest.Wait()
-		s.refusing(raftwire.ErrNotLeader) // as during a leadership transfer that fails
+		s.rejecting(raftwire.ErrNotLeader) // as during a leadership transfer that fails
 		s.pass(2 * time.Second)
 		synctest.Wait()
 		require.False(t, s.over(id))
-		s.refusing(nil)
+		s.rejecting(nil)
 		s.pass(200 * time.Millisecond)
 		synctest.Wait()
 		assert.True(t, s.over(id), "expiring sessions must not stay forever")
@@ -301,10 +301,10 @@ func TestExpiryIsProposedAgainWhenRaftRefusesIt(t *testing.T) {
 
 func TestTakeLeadershipIsProposedAgainInTheSameTerm(t *testing.T) {
 	play(t, func(t *testing.T, s *fakeRaft) {
-		s.refusing(raftwire.ErrNotLeader)
+		s.rejecting(raftwire.ErrNotLeader)
 		s.become(2, true)
 		require.Nil(t, s.tracker.Current())
-		s.refusing(nil)
+		s.rejecting(nil)
 		s.pass(500 * time.Millisecond)
 		synctest.Wait()
 		assert.NotNil(t, s.tracker.Current())

@@ -186,7 +186,7 @@ func (o *Tracker) Applied(e *engine.Engine, a *replica.Applied) {
 	}
 	if t := o.current.Load(); t != nil {
 		t.follow(e, events)
-		t.proposer.Answering()
+		t.proposer.Responding()
 	}
 }
 
@@ -209,7 +209,7 @@ func (o *Tracker) begin(e *engine.Engine, raft Raft, term uint64) {
 			continue // its end is in the log
 		}
 		if s.State != engine.SessionExpired {
-			seeds = append(seeds, expiry.Seed{Session: s.ID, TTL: s.TTL, Silence: s.Silence})
+			seeds = append(seeds, expiry.Seed{Session: s.ID, TTL: s.TTL, Silence: s.Unresponsive})
 		}
 	}
 	t.lasts, t.end = context.WithCancel(context.Background())

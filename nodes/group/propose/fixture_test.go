@@ -88,16 +88,16 @@ func (o *tracker) end() {
 	o.over = true
 }
 
-// answer is the outcome of a command.
-type answer struct {
+// response is the outcome of a command.
+type response struct {
 	result engine.Result
 	err    error
 }
 
-type waiter chan answer
+type waiter chan response
 
-func (w waiter) Decided(r engine.Result) { w <- answer{result: r} }
-func (w waiter) Failed(err error)        { w <- answer{err: err} }
+func (w waiter) Decided(r engine.Result) { w <- response{result: r} }
+func (w waiter) Failed(err error)        { w <- response{err: err} }
 
 func setUp(tb testing.TB, cfg propose.Config) (*propose.Proposer, *log, *tracker) {
 	tb.Helper()

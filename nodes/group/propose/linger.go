@@ -7,13 +7,13 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// The answers to a burst of clients and their next requests take longer than a commit. So the proposer lingers for up to burstFactor
+// The responses to a burst of clients and their next requests take longer than a commit. So the proposer lingers for up to burstFactor
 // times as long.
 const burst, burstFactor = 32, 3
 
-// Answering tells the proposer that the entry in flight is applied, and that no client has its answer yet. The commands that
+// Responding tells the proposer that the entry in flight is applied, and that no client has its response yet. The commands that
 // arrive from now on may be those that it lingers for.
-func (p *Proposer) Answering() {
+func (p *Proposer) Responding() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.early = len(p.queue)

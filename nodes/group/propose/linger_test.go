@@ -13,7 +13,7 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// prompt is a client that may act as soon as it has its answer.
+// prompt is a client that may act as soon as it has its response.
 type prompt func()
 
 func (p prompt) Decided(engine.Result) { p() }
@@ -26,7 +26,7 @@ func TestEntryWaitsForTheClientsThatCanGoOn(t *testing.T) {
 		handOffs []uint32
 		// atOnce commands follow each answer immediately. Then the next entry closes after later more.
 		atOnce, later int
-		// before commands arrive while the entry is in flight, and pushed ones between its answers and its result.
+		// before commands arrive while the entry is in flight, and pushed ones between its responses and its result.
 		before, pushed int
 	}{
 		"a hand-off":               {results: []engine.Result{done}, handOffs: []uint32{1}, later: 2},
@@ -49,7 +49,7 @@ func TestEntryWaitsForTheClientsThatCanGoOn(t *testing.T) {
 				second := <-l.entries
 				clock.Advance(time.Millisecond)
 				submit(t, p, c.before)
-				p.Answering()
+				p.Responding()
 				submit(t, p, c.pushed)
 				second.settle(&replica.Applied{Outcome: engine.Outcome{Results: c.results}, HandOffs: c.handOffs}, 2, term, nil)
 				for range c.later {

@@ -133,7 +133,7 @@ type Proposer struct {
 	closed  bool
 	urgent  bool          // the queue need not wait for exhaustedDelay
 	last    time.Time     // when the previous entry was closed; only run uses it
-	early   int           // queue length before the clients of the last entry had their answers
+	early   int           // queue length before the clients of the last entry had their responses
 	wanted  int           // queue length that linger waits for; 0 if it does not wait
 	enough  chan struct{} // holds one signal: the queue has reached wanted
 	arrived chan struct{} // holds one signal: the queue has received its first command, or has become urgent

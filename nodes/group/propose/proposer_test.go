@@ -53,7 +53,7 @@ func TestEntryWaitsForThoseWhoAnswerToTheLastOne(t *testing.T) {
 	late := submit(t, p, 3)
 	const took = time.Millisecond
 	clock.Advance(took)
-	p.Answering()
+	p.Responding()
 	l.commit(second, term)
 	require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
 	require.Empty(t, l.entries, "three are there, ten more may come")
@@ -61,7 +61,7 @@ func TestEntryWaitsForThoseWhoAnswerToTheLastOne(t *testing.T) {
 	third := <-l.entries
 	require.Len(t, third.Commands, 13)
 	clock.Advance(took)
-	p.Answering()
+	p.Responding()
 	l.commit(third, term)
 	require.NotNil(t, (<-late[0]).result)
 
@@ -164,7 +164,7 @@ func TestCloseTellsThoseWhoWait(t *testing.T) {
 	}
 }
 
-func TestFullQueueRefusesClientsAndNotTheService(t *testing.T) {
+func TestFullQueueRejectsClientsAndNotTheService(t *testing.T) {
 	cfg := propose.DefaultConfig()
 	cfg.Queue = 2
 	p, l, _ := setUp(t, cfg)

@@ -140,15 +140,15 @@ func (r *Checker) Committed(lastRequest, index uint64) {
 	call(fire)
 }
 
-// Answer records a voter's reply: its term, read after the request arrived there.
-func (r *Checker) Answer(node string, term, nonce uint64) {
+// Response records a voter's reply: its term, read after the request arrived there.
+func (r *Checker) Response(node string, term, nonce uint64) {
 	r.mu.Lock()
-	fire := r.answerLocked(node, term, nonce)
+	fire := r.respondLocked(node, term, nonce)
 	r.mu.Unlock()
 	call(fire)
 }
 
-func (r *Checker) answerLocked(node string, term, nonce uint64) []func() {
+func (r *Checker) respondLocked(node string, term, nonce uint64) []func() {
 	if r.over {
 		return nil
 	}
@@ -160,8 +160,8 @@ func (r *Checker) answerLocked(node string, term, nonce uint64) []func() {
 		if round.nonce != nonce {
 			continue
 		}
-		answered, voter := round.voters[node]
-		if !voter || answered {
+		responded, voter := round.voters[node]
+		if !voter || responded {
 			return nil
 		}
 		round.voters[node] = true
@@ -190,7 +190,7 @@ func (r *Checker) closeLocked() []func() {
 	}
 	waiting := r.waiting
 	r.waiting, r.running = nil, nil
-	return refusals(waiting, ErrOver)
+	return rejections(waiting, ErrOver)
 }
 
 // beginLocked starts a round for all waiting requests.
@@ -305,7 +305,7 @@ func (r *Checker) tickLocked() []func() {
 	if len(late) > 0 {
 		probe.Reached(probe.ConfirmNoQuorum)
 	}
-	fire := refusals(late, ErrNoQuorum)
+	fire := rejections(late, ErrNoQuorum)
 	if len(r.waiting) == 0 {
 		r.waiting, r.running = nil, nil
 		return fire
@@ -322,7 +322,7 @@ func (r *Checker) tickLocked() []func() {
 	return fire
 }
 
-func refusals(waiting []request, err error) []func() {
+func rejections(waiting []request, err error) []func() {
 	fire := make([]func(), 0, len(waiting))
 	for _, w := range waiting {
 		fire = append(fire, func() { w.done(0, err) })

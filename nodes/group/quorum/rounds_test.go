@@ -43,12 +43,12 @@ func (e *cluster) Ask(node string, term, nonce uint64) {
 	e.asked = append(e.asked, call{node, term, nonce})
 }
 
-type answers struct {
+type responses struct {
 	served []uint64
 	errs   []error
 }
 
-func (a *answers) done(index uint64, err error) {
+func (a *responses) done(index uint64, err error) {
 	if err != nil {
 		a.errs = append(a.errs, err)
 		return
@@ -68,73 +68,73 @@ func setUpWith(cfg quorum.Config, voters ...string) (*cluster, *quorum.Checker, 
 
 func TestMajorityServesWithTheCommitIndexOfItsBeginning(t *testing.T) {
 	e, rounds, _ := setUp("n1", "n2", "n3")
-	var a answers
+	var a responses
 	rounds.Confirm(true, a.done)
 	e.commit = 50
 	require.Len(t, e.asked, 2)
 	assert.Empty(t, a.served)
-	rounds.Answer("n2", 7, e.asked[0].nonce)
+	rounds.Response("n2", 7, e.asked[0].nonce)
 	assert.Equal(t, []uint64{40}, a.served)
-	rounds.Answer("n3", 7, e.asked[0].nonce)
+	rounds.Response("n3", 7, e.asked[0].nonce)
 	assert.Len(t, a.served, 1)
 }
 
 func TestAnswerToAnEarlierRoundServesNoLaterRequest(t *testing.T) {
 	e, rounds, _ := setUp("n1", "n2", "n3")
-	var first, second answers
+	var first, second responses
 	rounds.Confirm(true, first.done)
 	rounds.Confirm(true, second.done)
-	rounds.Answer("n2", 7, e.asked[0].nonce)
+	rounds.Response("n2", 7, e.asked[0].nonce)
 	assert.Len(t, first.served, 1)
 	assert.Empty(t, second.served, "it arrived after the round began")
 	require.Len(t, e.asked, 4, "a round of its own begins")
-	rounds.Answer("n3", 7, e.asked[0].nonce)
+	rounds.Response("n3", 7, e.asked[0].nonce)
 	assert.Empty(t, second.served, "the answer was given before the request arrived, for all we know")
-	rounds.Answer("n3", 7, e.asked[2].nonce)
+	rounds.Response("n3", 7, e.asked[2].nonce)
 	assert.Len(t, second.served, 1)
 }
 
 func TestHeartbeatLingersAfterTheRoundOfARead(t *testing.T) {
 	e, rounds, _ := setUp("n1", "n2", "n3")
-	var a answers
+	var a responses
 	rounds.Confirm(true, a.done)
 	rounds.Confirm(false, a.done)
-	rounds.Answer("n2", 7, e.asked[0].nonce)
+	rounds.Response("n2", 7, e.asked[0].nonce)
 	assert.Len(t, a.served, 1)
 	assert.Len(t, e.asked, 2, "a steady flow of heartbeats would start one round after another")
 }
 
 func TestWhoDoesNotCount(t *testing.T) {
 	e, rounds, _ := setUp("n1", "n2", "n3", "n4", "n5")
-	var a answers
+	var a responses
 	rounds.Confirm(true, a.done)
 	nonce := e.asked[0].nonce
-	rounds.Answer("n2", 7, nonce)
-	rounds.Answer("n2", 7, nonce)
-	rounds.Answer("n9", 7, nonce)
-	rounds.Answer("n3", 6, nonce)
-	rounds.Answer("n3", 8, nonce)
+	rounds.Response("n2", 7, nonce)
+	rounds.Response("n2", 7, nonce)
+	rounds.Response("n9", 7, nonce)
+	rounds.Response("n3", 6, nonce)
+	rounds.Response("n3", 8, nonce)
 	assert.Empty(t, a.served, "twice the same, a non-voter and other terms make no majority")
-	rounds.Answer("n3", 7, nonce)
+	rounds.Response("n3", 7, nonce)
 	assert.Len(t, a.served, 1)
 }
 
 func TestLeaderThatIsNoVoterDoesNotCountItself(t *testing.T) {
 	e, rounds, _ := setUp("n2", "n3")
-	var a answers
+	var a responses
 	rounds.Confirm(true, a.done)
-	rounds.Answer("n2", 7, e.asked[0].nonce)
+	rounds.Response("n2", 7, e.asked[0].nonce)
 	assert.Empty(t, a.served)
-	rounds.Answer("n3", 7, e.asked[0].nonce)
+	rounds.Response("n3", 7, e.asked[0].nonce)
 	assert.Len(t, a.served, 1)
 }
 
 func TestOwnTermMovedAtTheEnd(t *testing.T) {
 	e, rounds, _ := setUp("n1", "n2", "n3")
-	var a answers
+	var a responses
 	rounds.Confirm(true, a.done)
 	e.term = 8
-	rounds.Answer("n2", 7, e.asked[0].nonce)
+	rounds.Response("n2", 7, e.asked[0].nonce)
 	assert.Equal(t, []error{quorum.ErrOver}, a.errs)
 	rounds.Confirm(true, a.done)
 	assert.Len(t, a.errs, 2, "nothing is served by a leadership that is over")
@@ -142,37 +142,37 @@ func TestOwnTermMovedAtTheEnd(t *testing.T) {
 
 func TestSingleVoterConfirmsItself(t *testing.T) {
 	_, rounds, _ := setUp("n1")
-	var a answers
+	var a responses
 	rounds.Confirm(true, a.done)
 	assert.Len(t, a.served, 1)
 }
 
 func TestHeartbeatsWaitForLinger(t *testing.T) {
 	e, rounds, clock := setUp("n1", "n2", "n3")
-	var a answers
+	var a responses
 	rounds.Confirm(false, a.done)
 	rounds.Confirm(false, a.done)
 	assert.Zero(t, e.count())
 	clock.Advance(50 * time.Millisecond)
 	require.Eventually(t, func() bool { return e.count() == 2 }, 10*time.Second, time.Millisecond)
 	rounds.Confirm(false, a.done)
-	rounds.Answer("n2", 7, 1)
+	rounds.Response("n2", 7, 1)
 	require.Len(t, a.served, 2, "the third came after the round began")
 }
 
 func TestUrgentRequestTakesHeartbeatsAlong(t *testing.T) {
 	e, rounds, _ := setUp("n1", "n2", "n3")
-	var a answers
+	var a responses
 	rounds.Confirm(false, a.done)
 	rounds.Confirm(true, a.done)
 	require.Len(t, e.asked, 2)
-	rounds.Answer("n3", 7, e.asked[0].nonce)
+	rounds.Response("n3", 7, e.asked[0].nonce)
 	assert.Len(t, a.served, 2)
 }
 
 func TestCommitServesWhoArrivedBeforeItWasHandedToRaft(t *testing.T) {
 	_, rounds, _ := setUp("n1", "n2", "n3")
-	var before, after answers
+	var before, after responses
 	rounds.Confirm(false, before.done)
 	lastRequest := rounds.LastRequest()
 	rounds.Confirm(false, after.done)
@@ -185,15 +185,15 @@ func TestNoQuorumIsSaidAfterTheTimeoutAndAskedForAgainBefore(t *testing.T) {
 	cfg := quorum.DefaultConfig()
 	cfg.Timeout = 2 * time.Second
 	e, rounds, clock := setUpWith(cfg, "n1", "n2", "n3")
-	answered := make(chan error, 1)
-	rounds.Confirm(true, func(_ uint64, err error) { answered <- err })
+	responded := make(chan error, 1)
+	rounds.Confirm(true, func(_ uint64, err error) { responded <- err })
 	for n := 2; n <= 14; n += 2 {
 		clock.Advance(250 * time.Millisecond)
 		require.Eventually(t, func() bool { return e.count() == n+2 }, 10*time.Second, time.Millisecond, "it is put again")
 		require.NoError(t, clock.BlockUntilContext(t.Context(), 1), "the next timer is set after the calls are put")
 	}
 	clock.Advance(250 * time.Millisecond)
-	require.ErrorIs(t, <-answered, quorum.ErrNoQuorum)
+	require.ErrorIs(t, <-responded, quorum.ErrNoQuorum)
 }
 
 func TestLateAnswerOfAnEarlierRoundOfTheSameRequestCounts(t *testing.T) {
@@ -206,13 +206,13 @@ func TestLateAnswerOfAnEarlierRoundOfTheSameRequestCounts(t *testing.T) {
 	})
 	clock.Advance(250 * time.Millisecond)
 	require.Eventually(t, func() bool { return e.count() == 4 }, 10*time.Second, time.Millisecond)
-	rounds.Answer("n2", 7, 1)
+	rounds.Response("n2", 7, 1)
 	assert.Equal(t, uint64(40), <-served)
 }
 
 func TestCloseTellsEverybody(t *testing.T) {
 	_, rounds, _ := setUp("n1", "n2", "n3")
-	var a answers
+	var a responses
 	rounds.Confirm(true, a.done)
 	rounds.Confirm(false, a.done)
 	rounds.Close()
@@ -224,7 +224,7 @@ func TestReadsLeaveRoomForHeartbeats(t *testing.T) {
 	cfg := quorum.DefaultConfig()
 	cfg.Queue = 4
 	_, rounds, _ := setUpWith(cfg, "n1", "n2", "n3")
-	var reads, heartbeats answers
+	var reads, heartbeats responses
 	for range 10 {
 		rounds.Confirm(true, reads.done)
 	}

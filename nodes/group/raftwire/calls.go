@@ -50,7 +50,7 @@ type callStream struct {
 	frame []byte
 }
 
-// call sends a request and decodes the answer into response, on the caller's goroutine.
+// call sends a request and decodes the response into response, on the caller's goroutine.
 func (p *pool) call(c call, encode func(dst []byte) []byte, response any) error {
 	s, err := p.take(c)
 	if err != nil {

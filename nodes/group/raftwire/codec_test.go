@@ -12,7 +12,7 @@ import (
 
 var testNode = []byte("n1")
 
-func drawEntries(t *rapid.T, prev uint64) []*raft.Log {
+func generateEntries(t *rapid.T, prev uint64) []*raft.Log {
 	kinds := []raft.LogType{raft.LogCommand, raft.LogNoop, raft.LogBarrier}
 	var entries []*raft.Log
 	for i := range rapid.IntRange(0, 40).Draw(t, "entries") {
@@ -39,7 +39,7 @@ func TestProp_AppendSurvivesTheWire(t *testing.T) {
 			RPCHeader: header(testNode), Term: rapid.Uint64().Draw(t, "term"),
 			PrevLogEntry: prev, PrevLogTerm: rapid.Uint64().Draw(t, "prevTerm"),
 			LeaderCommitIndex: rapid.Uint64Range(0, prev).Draw(t, "commit"),
-			Entries:           drawEntries(t, prev),
+			Entries:           generateEntries(t, prev),
 		}
 		got, err := decodeRequest(encodeAppend(nil, sent), testNode)
 		require.NoError(t, err)
@@ -135,7 +135,7 @@ func TestFailureBecomesARemoteError(t *testing.T) {
 	require.Equal(t, errDisk.Error(), remote.text)
 }
 
-func TestGarbageIsRefused(t *testing.T) {
+func TestGarbageIsRejected(t *testing.T) {
 	entry := func(kind byte, data string) []byte {
 		frame := appendUints([]byte{byte(msgAppend)}, 1, 0, 0, 0, 1)
 		frame = append(appendUints(frame, 1), kind)

@@ -72,16 +72,16 @@ func (idle) Restore(_, _ uint64, _ io.Reader) error { return nil }
 func startReal(b *testing.B) *raftwire.Raft {
 	b.Helper()
 	validity := certs.Validity{Now: mono.Now(), For: time.Hour}
-	authority, err := certs.NewAuthority("c1", validity)
+	ca, err := certs.NewCA("c1", validity)
 	require.NoError(b, err)
-	pair, err := authority.Pair()
+	pair, err := ca.Pair()
 	require.NoError(b, err)
 	var servers []raftwire.Server
 	var nodes []*raftwire.Raft
 	var managers []*peers.Manager
 	addresses := make(map[string]string)
 	for _, name := range []string{"n1", "n2", "n3"} {
-		own, err := authority.IssueNode(name, []string{"127.0.0.1"}, validity)
+		own, err := ca.IssueNode(name, []string{"127.0.0.1"}, validity)
 		require.NoError(b, err)
 		credentials, err := certs.Load(pair.Cert, own, mono.Now)
 		require.NoError(b, err)

@@ -77,32 +77,32 @@ func DefaultConfig() Config {
 // Validate returns an error that names an invalid field and the reason.
 func (c Config) Validate() error {
 	problems := []error{CheckAddress(c.Address)}
-	refuse := func(bad bool, format string, args ...any) {
+	reject := func(bad bool, format string, args ...any) {
 		if bad {
 			problems = append(problems, fmt.Errorf("raftwire: "+format, args...))
 		}
 	}
-	refuse(c.Node == "", "Node is empty")
-	refuse(c.HeartbeatTimeout < minTimeout, "HeartbeatTimeout %v is below %v", c.HeartbeatTimeout, minTimeout)
-	refuse(c.ElectionTimeout < c.HeartbeatTimeout, "ElectionTimeout %v is below HeartbeatTimeout %v", c.ElectionTimeout, c.HeartbeatTimeout)
-	refuse(c.LeaderLease < minTimeout, "LeaderLease %v is below %v", c.LeaderLease, minTimeout)
-	refuse(c.LeaderLease > c.HeartbeatTimeout, "LeaderLease %v is above HeartbeatTimeout %v", c.LeaderLease, c.HeartbeatTimeout)
-	refuse(c.CommitTimeout < time.Millisecond, "CommitTimeout %v is below 1ms", c.CommitTimeout)
-	refuse(c.MaxAppendEntries < 1 || c.MaxAppendEntries > maxEntries,
+	reject(c.Node == "", "Node is empty")
+	reject(c.HeartbeatTimeout < minTimeout, "HeartbeatTimeout %v is below %v", c.HeartbeatTimeout, minTimeout)
+	reject(c.ElectionTimeout < c.HeartbeatTimeout, "ElectionTimeout %v is below HeartbeatTimeout %v", c.ElectionTimeout, c.HeartbeatTimeout)
+	reject(c.LeaderLease < minTimeout, "LeaderLease %v is below %v", c.LeaderLease, minTimeout)
+	reject(c.LeaderLease > c.HeartbeatTimeout, "LeaderLease %v is above HeartbeatTimeout %v", c.LeaderLease, c.HeartbeatTimeout)
+	reject(c.CommitTimeout < time.Millisecond, "CommitTimeout %v is below 1ms", c.CommitTimeout)
+	reject(c.MaxAppendEntries < 1 || c.MaxAppendEntries > maxEntries,
 		"MaxAppendEntries %d is outside the range 1..%d", c.MaxAppendEntries, maxEntries)
-	refuse(c.MaxEntry < 1, "MaxEntry %d is below 1", c.MaxEntry)
-	refuse(c.MaxAppendEntries*(c.MaxEntry+entryOverhead)+entryOverhead > transport.MaxFrame,
+	reject(c.MaxEntry < 1, "MaxEntry %d is below 1", c.MaxEntry)
+	reject(c.MaxAppendEntries*(c.MaxEntry+entryOverhead)+entryOverhead > transport.MaxFrame,
 		"MaxAppendEntries %d times MaxEntry %d does not fit into a frame of %d bytes", c.MaxAppendEntries, c.MaxEntry, transport.MaxFrame)
-	refuse(c.SnapshotThreshold < 1, "SnapshotThreshold is 0")
-	refuse(c.SnapshotInterval < minTimeout, "SnapshotInterval %v is below %v", c.SnapshotInterval, minTimeout)
-	refuse(c.TrailingLogs < 1, "TrailingLogs is 0: the entry at a snapshot's end must stay")
-	refuse(c.CallTimeout <= 0, "CallTimeout %v is not positive", c.CallTimeout)
-	refuse(c.AppendTimeout <= 0, "AppendTimeout %v is not positive", c.AppendTimeout)
-	refuse(c.ChunkTimeout <= 0, "ChunkTimeout %v is not positive", c.ChunkTimeout)
-	refuse(c.RestoreTimeout <= 0, "RestoreTimeout %v is not positive", c.RestoreTimeout)
-	refuse(c.WriteDeadline <= 0, "WriteDeadline %v is not positive", c.WriteDeadline)
-	refuse(c.TransferBound < 2*c.ElectionTimeout+c.CallTimeout,
+	reject(c.SnapshotThreshold < 1, "SnapshotThreshold is 0")
+	reject(c.SnapshotInterval < minTimeout, "SnapshotInterval %v is below %v", c.SnapshotInterval, minTimeout)
+	reject(c.TrailingLogs < 1, "TrailingLogs is 0: the entry at a snapshot's end must stay")
+	reject(c.CallTimeout <= 0, "CallTimeout %v is not positive", c.CallTimeout)
+	reject(c.AppendTimeout <= 0, "AppendTimeout %v is not positive", c.AppendTimeout)
+	reject(c.ChunkTimeout <= 0, "ChunkTimeout %v is not positive", c.ChunkTimeout)
+	reject(c.RestoreTimeout <= 0, "RestoreTimeout %v is not positive", c.RestoreTimeout)
+	reject(c.WriteDeadline <= 0, "WriteDeadline %v is not positive", c.WriteDeadline)
+	reject(c.TransferBound < 2*c.ElectionTimeout+c.CallTimeout,
 		"TransferBound %v is below two ElectionTimeouts and a CallTimeout, which a transfer may take", c.TransferBound)
-	refuse(c.MaxInstalls < 2, "MaxInstalls %d is below 2", c.MaxInstalls)
+	reject(c.MaxInstalls < 2, "MaxInstalls %d is below 2", c.MaxInstalls)
 	return errors.Join(problems...)
 }

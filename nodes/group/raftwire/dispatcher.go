@@ -60,7 +60,7 @@ var errLate = errors.New("raftwire: Raft did not take the request in time")
 
 // pass hands an ordinary request to Raft. answers is a buffered channel that nothing else uses. ctx
 // belongs to the stream: if the stream ends before Raft takes the request, the request is dropped.
-func (g *dispatcher) pass(ctx context.Context, request any, answers chan raft.RPCResponse) (raft.RPCResponse, error) {
+func (g *dispatcher) pass(ctx context.Context, request any, responses chan raft.RPCResponse) (raft.RPCResponse, error) {
 	until := g.clock.Now().Add(g.timeouts.of(request))
 	a, isAppend := request.(*raft.AppendEntriesRequest)
 	if isAppend && g.announce != nil {
@@ -77,24 +77,24 @@ func (g *dispatcher) pass(ctx context.Context, request any, answers chan raft.RP
 		proven = a.PrevLogEntry + uint64(len(a.Entries))
 		g.trim(a)
 	} else {
-		if answer := g.abstains(request); answer != nil {
-			return raft.RPCResponse{Response: answer}, nil
+		if response := g.abstains(request); response != nil {
+			return raft.RPCResponse{Response: response}, nil
 		}
 		g.voters.admit(request)
 	}
-	answer, err := hand(ctx, until, raft.RPC{Command: request, RespChan: answers}, answers)
+	response, err := hand(ctx, until, raft.RPC{Command: request, RespChan: responses}, responses)
 	if isAppend && err == nil {
-		if r, ok := answer.Response.(*raft.AppendEntriesResponse); ok && r.Success {
+		if r, ok := response.Response.(*raft.AppendEntriesResponse); ok && r.Success {
 			g.repeats.progress(proven)
 			if proven == 0 { // a heartbeat
 				wake(g.pulse)
 			}
 		}
 	}
-	return answer, err
+	return response, err
 }
 
-func (g *dispatcher) hand(ctx context.Context, until time.Time, rpc raft.RPC, answers chan raft.RPCResponse) (raft.RPCResponse, error) {
+func (g *dispatcher) hand(ctx context.Context, until time.Time, rpc raft.RPC, responses chan raft.RPCResponse) (raft.RPCResponse, error) {
 	left := until.Sub(g.clock.Now())
 	if left <= 0 {
 		probe.Reached(probe.RaftRequestTooLate)
@@ -112,7 +112,7 @@ func (g *dispatcher) hand(ctx context.Context, until time.Time, rpc raft.RPC, an
 	}
 	// Raft has the request and may act on it. The dispatcher therefore stays locked until Raft responds,
 	// even if the sender no longer waits.
-	return <-answers, nil
+	return <-responses, nil
 }
 
 // queue waits until Raft takes the request.
@@ -159,7 +159,7 @@ func (g *dispatcher) trim(a *raft.AppendEntriesRequest) {
 // snapshot, install discards the data and responds with success.
 func (g *dispatcher) install(
 	ctx context.Context, request *raft.InstallSnapshotRequest, data io.Reader,
-) (answer raft.RPCResponse, drained bool, err error) {
+) (response raft.RPCResponse, drained bool, err error) {
 	until := g.clock.Now().Add(g.timeouts.install)
 	g.log.syncBeforeFollowing() // the response below does not pass through Raft
 	g.passing.Lock()
@@ -175,14 +175,14 @@ func (g *dispatcher) install(
 		g.noteInstall(at)
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: term, Success: true}}, true, nil
 	}
-	answers := make(chan raft.RPCResponse, 1)
-	answer, err = g.hand(ctx, until, raft.RPC{Command: request, Reader: data, RespChan: answers}, answers)
-	if r, ok := answer.Response.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success {
+	responses := make(chan raft.RPCResponse, 1)
+	response, err = g.hand(ctx, until, raft.RPC{Command: request, Reader: data, RespChan: responses}, responses)
+	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success {
 		g.log.changes.index.Store(0) // Raft has the configuration from the snapshot
 		g.log.changed.notify()
 		g.noteInstall(at)
 	}
-	return answer, false, err
+	return response, false, err
 }
 
 // holds reports whether the node has everything up to at. That is so if it has a snapshot that is

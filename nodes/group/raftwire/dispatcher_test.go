@@ -37,8 +37,8 @@ func gateOf(t *testing.T, h *halts, first uint64, terms []uint64, newest positio
 	}
 }
 
-// answerAll simulates a Raft that accepts every request. It returns the requests on a channel.
-func answerAll(t *testing.T, g *dispatcher) <-chan any {
+// responseAll simulates a Raft that accepts every request. It returns the requests on a channel.
+func responseAll(t *testing.T, g *dispatcher) <-chan any {
 	t.Helper()
 	seen := make(chan any, 16)
 	stop := make(chan struct{})
@@ -84,13 +84,13 @@ func TestU9_InstallationIsDroppedWhenTheNodeHasItAll(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newHalts()
 			g := gateOf(t, h, c.first, c.terms, c.newest)
-			seen := answerAll(t, g)
+			seen := responseAll(t, g)
 			data := strings.NewReader("data")
-			answer, dropped, err := g.install(t.Context(), c.request, data)
+			response, dropped, err := g.install(t.Context(), c.request, data)
 			require.NoError(t, err)
 			require.Equal(t, c.dropped, dropped)
 			require.Zero(t, data.Len(), "the data is read in any case")
-			require.True(t, answer.Response.(*raft.InstallSnapshotResponse).Success)
+			require.True(t, response.Response.(*raft.InstallSnapshotResponse).Success)
 			if c.dropped {
 				require.Empty(t, seen)
 			} else {
@@ -199,7 +199,7 @@ func TestU4_EntriesThatASnapshotCoversAreTakenOff(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := gateOf(t, newHalts(), c.first, c.terms, newest)
-			seen := answerAll(t, g)
+			seen := responseAll(t, g)
 			request := &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: c.prev.index, PrevLogTerm: c.prev.term, Entries: c.entries}
 			_, err := g.pass(t.Context(), request, make(chan raft.RPCResponse, 1))
 			require.NoError(t, err)
@@ -223,14 +223,14 @@ func TestU4_RepeatedInstallationsHalt(t *testing.T) {
 	t.Run("the same one without progress", func(t *testing.T) {
 		h := newHalts()
 		g := gateOf(t, h, 0, nil, position{})
-		answerAll(t, g)
+		responseAll(t, g)
 		mustNotHalt(t, h, func() { install(g, 8); install(g, 8) })
 		mustHalt(t, h, "the snapshot at 8 has arrived 3 times", func() { install(g, 8) })
 	})
 	t.Run("different ones", func(t *testing.T) {
 		h := newHalts()
 		g := gateOf(t, h, 0, nil, position{})
-		answerAll(t, g)
+		responseAll(t, g)
 		mustNotHalt(t, h, func() {
 			for range 5 {
 				install(g, 8)
@@ -241,7 +241,7 @@ func TestU4_RepeatedInstallationsHalt(t *testing.T) {
 	t.Run("with entries accepted in between", func(t *testing.T) {
 		h := newHalts()
 		g := gateOf(t, h, 0, nil, position{})
-		answerAll(t, g)
+		responseAll(t, g)
 		mustNotHalt(t, h, func() {
 			for range 5 {
 				install(g, 8)
@@ -252,7 +252,7 @@ func TestU4_RepeatedInstallationsHalt(t *testing.T) {
 	t.Run("heartbeats are no progress", func(t *testing.T) {
 		h := newHalts()
 		g := gateOf(t, h, 0, nil, position{})
-		answerAll(t, g)
+		responseAll(t, g)
 		mustHalt(t, h, "the snapshot at 8", func() {
 			for range 3 {
 				install(g, 8)
@@ -320,9 +320,9 @@ func TestNodeKeepsOutOfElectionsOfAPastThatItMayHaveForgotten(t *testing.T) {
 	require.False(t, vote(8, 2, 9), "that log may lack a committed entry")
 	require.False(t, preVote(8, 2, 9))
 
-	answer, err := g.pass(t.Context(), &raft.RequestVoteRequest{Term: 7}, nil)
+	response, err := g.pass(t.Context(), &raft.RequestVoteRequest{Term: 7}, nil)
 	require.NoError(t, err)
-	require.Equal(t, &raft.RequestVoteResponse{Term: 7}, answer.Response)
+	require.Equal(t, &raft.RequestVoteResponse{Term: 7}, response.Response)
 
 	require.NoError(t, g.log.StoreLog(&raft.Log{Index: 3, Term: 3}))
 	require.True(t, vote(8, 2, 9), "Raft sees that this log is the longer one")
@@ -335,7 +335,7 @@ func TestNodeKeepsOutOfElectionsOfAPastThatItMayHaveForgotten(t *testing.T) {
 // Otherwise a node that receives a snapshot could begin an election long after it had missed the leader.
 func TestRequestThatEndsDuringAnInstallationNeverReachesRaft(t *testing.T) {
 	g := gateOf(t, newHalts(), 0, nil, position{})
-	seen := answerAll(t, g)
+	seen := responseAll(t, g)
 	for range 100 { // Raft is not always ready at once
 		ctx, cancel := context.WithCancel(t.Context())
 		g.passing.Lock()

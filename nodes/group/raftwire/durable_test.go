@@ -47,7 +47,7 @@ func TestDamagedEntryHaltsTheNode(t *testing.T) {
 
 func TestSnapshotThatIsNotNeededIsDropped(t *testing.T) {
 	g := gateOf(t, newHalts(), 6, []uint64{2, 2, 2, 3, 3}, position{})
-	answerAll(t, g)
+	responseAll(t, g)
 	_, dropped, err := g.install(t.Context(), installRequest(5, 8, 2, 4), strings.NewReader("data"))
 	require.NoError(t, err)
 	require.True(t, dropped)

@@ -37,7 +37,7 @@ func (l *slowLog) StoreLogs(entries []*raft.Log) error {
 	pass(time.Duration(l.usual.Load()))
 	if l.writing.Load() {
 		l.overlapped.Store(true)
-		pass(slowWrite) // the store would refuse the gap
+		pass(slowWrite) // the store would reject the gap
 	}
 	if l.slow.Swap(false) {
 		l.writing.Store(true)

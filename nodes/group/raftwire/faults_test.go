@@ -266,7 +266,7 @@ func TestLostSnapshotKeepsTheNodeOut(t *testing.T) {
 	})
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejects(t *testing.T) {
 	_, err := raftwire.Open(raftwire.DefaultConfig(), raftwire.Deps{})
 	require.ErrorContains(t, err, "Node is empty")
 	cfg := raftwire.DefaultConfig()

@@ -51,11 +51,11 @@ func onlyCommits(r *raft.AppendEntriesRequest) bool {
 	return len(r.Entries) == 0 && r.PrevLogEntry > 0 && r.LeaderCommitIndex == r.PrevLogEntry
 }
 
-// answered notes whether the follower knows everything, so that the pipeline may idle.
+// responded notes whether the follower knows everything, so that the pipeline may idle.
 //
 // While it idles, only heartbeats renew the leader's lease. Raft sends each up to a fifth of HeartbeatTimeout after the response to
 // the last one. A pipeline does not idle unless enough of them fit into the lease.
-func (p *pipeline) answered(f *appendFuture) {
+func (p *pipeline) responded(f *appendFuture) {
 	cfg := &p.t.cfg
 	if f.response.Success && onlyCommits(f.request) && cfg.HeartbeatTimeout/5+p.t.clock.Since(f.start) <= cfg.LeaderLease/beatsPerLease {
 		p.known.Store(f.request.PrevLogEntry)

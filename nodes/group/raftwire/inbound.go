@@ -33,7 +33,7 @@ func (t *Transport) handler(serve func(context.Context, *peers.Inbound) error) p
 func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
 	node := []byte(in.Hello.GetFromNode())
 	// The stream reuses these for all its requests, so that an append allocates nothing here.
-	answers := make(chan raft.RPCResponse, 1)
+	responses := make(chan raft.RPCResponse, 1)
 	var frame []byte
 	for {
 		received, err := in.Frames.Read()
@@ -47,11 +47,11 @@ func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
 		if err != nil {
 			return err
 		}
-		answer, err := t.dispatcher.pass(ctx, request, answers)
+		response, err := t.dispatcher.pass(ctx, request, responses)
 		if err != nil {
 			return nil //nolint:nilerr // the sender has given up, which is not worth a line in the log
 		}
-		frame, err = t.answer(in.Stream, frame[:0], answer)
+		frame, err = t.respond(in.Stream, frame[:0], response)
 		if err != nil {
 			return err
 		}
@@ -75,7 +75,7 @@ func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) error {
 		return err
 	}
 	data := &chunks{stream: in.Stream, frames: in.Frames, left: request.Size, t: t}
-	answer, drained, err := t.dispatcher.install(ctx, request, data)
+	response, drained, err := t.dispatcher.install(ctx, request, data)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) error {
 	if drained {
 		t.counts.drained.Add(1)
 	}
-	if _, err := t.answer(in.Stream, nil, answer); err != nil {
+	if _, err := t.respond(in.Stream, nil, response); err != nil {
 		return err
 	}
 	// A reset now would overtake the response. The other side resets the stream after it has read
@@ -93,8 +93,8 @@ func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) error {
 	return nil
 }
 
-func (t *Transport) answer(stream transport.Stream, frame []byte, answer raft.RPCResponse) ([]byte, error) {
-	frame = endFrame(encodeReply(beginFrame(frame), answer))
+func (t *Transport) respond(stream transport.Stream, frame []byte, response raft.RPCResponse) ([]byte, error) {
+	frame = endFrame(encodeReply(beginFrame(frame), response))
 	return frame, write(stream, frame, t.after(t.cfg.CallTimeout))
 }
 

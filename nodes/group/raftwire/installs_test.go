@@ -143,9 +143,9 @@ func (c *cluster) behindASnapshot() (leader, lagging *node, meta *raft.SnapshotM
 // requireBrokenOff reads the end of half an installation: Raft's error, unless the stream's reset overtakes it.
 func requireBrokenOff(t *testing.T, read func() ([]byte, error)) {
 	t.Helper()
-	answer, err := read()
+	response, err := read()
 	if err == nil {
-		require.Contains(t, string(answer), io.ErrUnexpectedEOF.Error())
+		require.Contains(t, string(response), io.ErrUnexpectedEOF.Error())
 		_, err = read()
 	}
 	require.ErrorIs(t, err, transport.ErrReset)

@@ -129,7 +129,7 @@ func (p *pipeline) await(f *appendFuture) error {
 		return err
 	}
 	p.t.stored(p.out.Node, f.request, f.response)
-	p.answered(f)
+	p.responded(f)
 	return nil
 }
 

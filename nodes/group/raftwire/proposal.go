@@ -60,8 +60,8 @@ func endWith(future raft.Future, ended chan struct{}) {
 // await completes p when Raft has answered.
 func (r *Raft) await(p *Proposal, future raft.ApplyFuture) {
 	err := future.Error()
-	answer, answered := future.Response().(applied)
-	if err == nil && !answered {
+	answer, responded := future.Response().(applied)
+	if err == nil && !responded {
 		return // the process halts in Apply: Raft completes the future without a response
 	}
 	r.transfers.note(errors.Is(err, raft.ErrLeadershipTransferInProgress))
@@ -79,7 +79,7 @@ func proposalError(err error) error {
 	case errors.Is(err, raft.ErrNotLeader):
 		return ErrNotLeader
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		probe.Reached(probe.RaftRefusedInATransfer)
+		probe.Reached(probe.RaftRejectedInATransfer)
 		return fmt.Errorf("%w: the leadership is being transferred", ErrNotLeader)
 	default:
 		probe.Reached(probe.RaftOutcomeUnknown)

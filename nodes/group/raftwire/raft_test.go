@@ -245,7 +245,7 @@ func TestSuspectedLeaderIsReplaced(t *testing.T) {
 		others := slices.DeleteFunc(c.up(), func(n *node) bool { return n == leader })
 		c.net.Partition(others[0].name, leader.name)
 		pass(10 * time.Second)
-		require.Equal(t, term, others[0].raft.Term(), "its pre-votes are refused")
+		require.Equal(t, term, others[0].raft.Term(), "its pre-votes are rejected")
 		others[1].raft.Suspect(true)
 		c.until("it is elected", others[0].raft.Leading)
 	})

@@ -40,7 +40,7 @@ func sampleFrames(*testing.T) map[string][]byte {
 		"timeout now":       encodeTimeoutNow(nil, &raft.TimeoutNowRequest{}),
 		"install":           encodeInstall(nil, install),
 		"append reply":      reply(&raft.AppendEntriesResponse{Term: 7, LastLog: 300, Success: true}),
-		"append refusal":    reply(&raft.AppendEntriesResponse{Term: 7, LastLog: 300, NoRetryBackoff: true}),
+		"append rejection":  reply(&raft.AppendEntriesResponse{Term: 7, LastLog: 300, NoRetryBackoff: true}),
 		"vote reply":        reply(&raft.RequestVoteResponse{Term: 7, Granted: true}),
 		"pre-vote reply":    reply(&raft.RequestPreVoteResponse{Term: 7, Granted: true}),
 		"timeout now reply": reply(&raft.TimeoutNowResponse{}),

@@ -84,19 +84,19 @@ func (r *Raft) state() State {
 // handHeartbeat is like hand, but answers for a Raft that is busy with a write to the log. Otherwise the leader would lose its lease
 // to slow followers, and so would each successor. The response to a heartbeat confirms no entry.
 func (g *dispatcher) handHeartbeat(
-	ctx context.Context, until time.Time, rpc raft.RPC, answers chan raft.RPCResponse,
+	ctx context.Context, until time.Time, rpc raft.RPC, responses chan raft.RPCResponse,
 ) (raft.RPCResponse, error) {
 	if soon := g.clock.Now().Add(g.timeouts.disk); soon.Before(until) {
-		answer, err := g.hand(ctx, soon, rpc, answers)
+		response, err := g.hand(ctx, soon, rpc, responses)
 		if !errors.Is(err, errLate) {
-			return answer, err
+			return response, err
 		}
 	}
 	running, term := g.voters.raft.Load(), rpc.Command.(*raft.AppendEntriesRequest).Term
 	if running != nil && running.CurrentTerm() == term && g.log.times.slowest(g.clock.Now(), 0) > 0 {
 		return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: term, Success: true}}, nil
 	}
-	return g.hand(ctx, until, rpc, answers)
+	return g.hand(ctx, until, rpc, responses)
 }
 
 // announcement says that a node has claimed to lead a term that Raft has not stored yet.

@@ -12,7 +12,7 @@ import (
 	"lockstep/nodes/group/raftwire/memstore"
 )
 
-func TestU9_SnapshotStoreRefusesWhatIsNotNewer(t *testing.T) {
+func TestU9_SnapshotStoreRejectsWhatIsNotNewer(t *testing.T) {
 	h := newHalts()
 	s, err := openSnapshots(memstore.New(), testGuard(h))
 	require.NoError(t, err)

@@ -33,8 +33,8 @@ func (r *Raft) standIn(asked raft.RequestPreVoteRequest) {
 		}()
 	}
 	// A node that is down answers late. Meanwhile, the change may have been committed.
-	votes, answers := 0, 0
-	for ; answers < len(voters) && votes <= len(voters)/2; answers++ {
+	votes, responses := 0, 0
+	for ; responses < len(voters) && votes <= len(voters)/2; responses++ {
 		if <-granted {
 			votes++
 		}

@@ -281,7 +281,7 @@ func TestU2_ImpossibleVotesHalt(t *testing.T) {
 	}
 }
 
-func TestDamagedTermOrVoteIsRefusedAtTheStart(t *testing.T) {
+func TestDamagedTermOrVoteIsRejectedAtTheStart(t *testing.T) {
 	for _, key := range []string{keyCurrentTerm, keyVote} {
 		for name, change := range map[string]func([]byte) []byte{
 			"flipped bit": func(b []byte) []byte { b[0] ^= 1; return b },
@@ -349,11 +349,11 @@ func TestCacheAnswersLikeTheStore(t *testing.T) {
 
 func TestU4_JoinAtTheStart(t *testing.T) {
 	for name, c := range map[string]struct {
-		first   uint64
-		terms   []uint64
-		newest  position
-		deleted bool
-		refused bool
+		first    uint64
+		terms    []uint64
+		newest   position
+		deleted  bool
+		rejected bool
 	}{
 		"empty":                          {},
 		"no snapshot":                    {first: 1, terms: []uint64{1, 1}},
@@ -363,8 +363,8 @@ func TestU4_JoinAtTheStart(t *testing.T) {
 		"log ends with the snapshot":     {first: 6, terms: []uint64{2, 2, 2}, newest: position{8, 2}},
 		"log ends before the snapshot":   {first: 1, terms: []uint64{1, 1, 2}, newest: position{8, 2}, deleted: true},
 		"another entry in its place":     {first: 6, terms: []uint64{1, 1, 1, 1}, newest: position{8, 2}, deleted: true},
-		"a gap":                          {first: 10, terms: []uint64{2}, newest: position{8, 2}, refused: true},
-		"the snapshot is lost":           {first: 2, terms: []uint64{2}, refused: true},
+		"a gap":                          {first: 10, terms: []uint64{2}, newest: position{8, 2}, rejected: true},
+		"the snapshot is lost":           {first: 2, terms: []uint64{2}, rejected: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHalts()
@@ -372,7 +372,7 @@ func TestU4_JoinAtTheStart(t *testing.T) {
 			disk.Set([]byte("term"), []byte("stays"))
 			s := logOf(t, h, disk, c.first, c.terms...)
 			err := joinLog(s, c.newest, quiet())
-			if c.refused {
+			if c.rejected {
 				require.ErrorIs(t, err, ErrGap)
 				return
 			}
@@ -404,7 +404,7 @@ func TestU3_TransferFlagThatSticks(t *testing.T) {
 	fresh := func() *transfers {
 		return &transfers{clock: clock, bound: 15 * time.Second, guard: &guard{clock: clock, deadline: time.Minute, halt: h.halt}}
 	}
-	refuse := func(w *transfers, times int) {
+	reject := func(w *transfers, times int) {
 		for range times {
 			mustNotHalt(t, h, func() { w.note(true) })
 			clock.Advance(time.Second)
@@ -412,19 +412,19 @@ func TestU3_TransferFlagThatSticks(t *testing.T) {
 	}
 	t.Run("an accepted proposal is proof of life", func(t *testing.T) {
 		w := fresh()
-		refuse(w, 15)
+		reject(w, 15)
 		w.note(false)
-		refuse(w, 15)
+		reject(w, 15)
 	})
 	t.Run("after a pause it is another transfer", func(t *testing.T) {
 		w := fresh()
-		refuse(w, 15)
+		reject(w, 15)
 		clock.Advance(transferGap)
-		refuse(w, 15)
+		reject(w, 15)
 	})
-	t.Run("refused beyond the bound", func(t *testing.T) {
+	t.Run("rejected beyond the bound", func(t *testing.T) {
 		w := fresh()
-		refuse(w, 16)
+		reject(w, 16)
 		mustHalt(t, h, "leadership transfer that does not end", func() { w.note(true) })
 	})
 }

@@ -31,7 +31,7 @@ func (t *Transport) hasLeft(term uint64) bool {
 	return t.hasResigned(term) || running != nil && running.CurrentTerm() > term
 }
 
-// decode decodes the answer of another node into a response, and refuses it if its term is not possible.
+// decode decodes the response of another node into a response, and rejects it if its term is not possible.
 func (t *Transport) decode(frame []byte, node string, response any) error {
 	term, err := decodeReply(frame, response)
 	if err != nil {

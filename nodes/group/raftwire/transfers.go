@@ -24,17 +24,17 @@ type transfers struct {
 }
 
 // note records whether a leadership transfer caused Raft to reject a proposal.
-func (t *transfers) note(refused bool) {
-	if t.stuck(refused) {
-		t.guard.fatal("proposals have been refused for %v because of a leadership transfer that does not end; "+
+func (t *transfers) note(rejected bool) {
+	if t.stuck(rejected) {
+		t.guard.fatal("proposals have been rejected for %v because of a leadership transfer that does not end; "+
 			"nothing was accepted, the restart clears it", t.bound)
 	}
 }
 
-func (t *transfers) stuck(refused bool) bool {
+func (t *transfers) stuck(rejected bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !refused {
+	if !rejected {
 		t.first, t.last = time.Time{}, time.Time{}
 		return false
 	}

@@ -11,14 +11,14 @@ import (
 )
 
 // voters lets Raft vote for the candidate with the longer log in two cases in which it could
-// otherwise refuse forever.
+// otherwise reject forever.
 //
 // Rule U12: Raft votes only for candidates that are voters in its own latest configuration. That
 // configuration may never be committed, while the candidate's configuration, which needs this vote,
 // may be. The logs must decide the election (Ongaro, Consensus: Bridging Theory and Practice,
 // section 4.2.2).
 //
-// Rule U13: Raft refuses its vote while it knows a leader. A candidate knows no leader. But if a
+// Rule U13: Raft rejects its vote while it knows a leader. A candidate knows no leader. But if a
 // snapshot begins to arrive while a node is a candidate, the node remembers the sender as its
 // leader forever.
 type voters struct {
@@ -56,7 +56,7 @@ func (r *Raft) Abstain(past Past, within time.Duration) {
 	r.transport.dispatcher.voters.past.Store(&past)
 }
 
-// abstains returns the refusal for a vote request in which this node must not take part, as voter
+// abstains returns the rejection for a vote request in which this node must not take part, as voter
 // or as candidate. It returns nil if the node may take part. Pre-votes are allowed in any term:
 // they are not binding, and lead a candidate that lags to a later term.
 func (g *dispatcher) abstains(request any) any {

@@ -20,11 +20,11 @@ func confirmInterval(start *lockstepv1.StartWatch) time.Duration {
 // silent as an idle one. Events continue to flow during the proof.
 type confirmation struct {
 	state confirmState
-	// owed counts the answers that the watcher waits for.
+	// owed counts the responses that the watcher waits for.
 	owed int
 	// proof delivers the result of Deps.Confirm, in confirmProving.
 	proof chan *lockstepv1.Problem
-	// end is the number after the last event that must precede the answer, in confirmSending.
+	// end is the number after the last event that must precede the response, in confirmSending.
 	end uint64
 	// due and maxAge are set if the watcher gets confirmations without asking.
 	due    <-chan time.Time
@@ -47,7 +47,7 @@ func (p *pump) confirm() error {
 	caughtUp := p.cursor >= c.end || len(p.watches) == 0
 	if c.state == confirmSending && caughtUp {
 		confirmed := &lockstepv1.WatchConfirmed{AclVersion: p.deps.ACLVersion()}
-		p.answerConfirm(&lockstepv1.WatchFrame{Body: &lockstepv1.WatchFrame_Confirmed{Confirmed: confirmed}})
+		p.respondToConfirm(&lockstepv1.WatchFrame{Body: &lockstepv1.WatchFrame_Confirmed{Confirmed: confirmed}})
 	}
 	if c.state == confirmIdle && c.owed > 0 {
 		proof := make(chan *lockstepv1.Problem, 1)
@@ -60,14 +60,14 @@ func (p *pump) confirm() error {
 // proved handles the result of a proof.
 func (p *pump) proved(problem *lockstepv1.Problem) {
 	if problem != nil {
-		p.answerConfirm(&lockstepv1.WatchFrame{Body: &lockstepv1.WatchFrame_Unconfirmed{Unconfirmed: problem}})
+		p.respondToConfirm(&lockstepv1.WatchFrame{Body: &lockstepv1.WatchFrame_Unconfirmed{Unconfirmed: problem}})
 		return
 	}
 	p.confirmation.state, p.confirmation.end = confirmSending, p.hub.end()
 }
 
-func (p *pump) answerConfirm(answer *lockstepv1.WatchFrame) {
-	p.send(answer)
+func (p *pump) respondToConfirm(response *lockstepv1.WatchFrame) {
+	p.send(response)
 	p.confirmation.state = confirmIdle
 	p.confirmation.owed--
 }

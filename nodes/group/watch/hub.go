@@ -80,7 +80,8 @@ func New(cfg Config) (*Hub, error) {
 	turns := max(1, runtime.GOMAXPROCS(0)/2)
 	h := &Hub{
 		cfg: cfg, ring: make([]*[chunkEvents]engine.Event, min(cfg.Events, cfg.Bytes/eventBytes)/chunkEvents+1),
-		watches: make(map[string]int), workers: fairshare.NewFairSemaphore(turns), scratches: make(chan *scratch, turns), limiter: newWorkLimiter(),
+		watches: make(map[string]int), workers: fairshare.NewFairSemaphore(turns), scratches: make(chan *scratch, turns),
+		limiter: newWorkLimiter(),
 	}
 	for range turns {
 		h.scratches <- &scratch{events: make([]engine.Event, 0, readEvents)}
@@ -287,7 +288,7 @@ func (h *Hub) Stats() Stats {
 
 // enter counts a new watch of a principal. It returns the reason if there are as many as the quota or the node
 // allows; a quota of 0 is none.
-func (h *Hub) enter(principal string, quota uint32, operator func() bool) (refused string) {
+func (h *Hub) enter(principal string, quota uint32, operator func() bool) (rejected string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	own := h.watches[principal]

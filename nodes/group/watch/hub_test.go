@@ -82,7 +82,7 @@ func TestResumeGivesExactlyWhatCameAfter(t *testing.T) {
 	}
 }
 
-func TestForgottenHistoryIsRefusedWithTheOldestPosition(t *testing.T) {
+func TestForgottenHistoryIsRejectedWithTheOldestPosition(t *testing.T) {
 	cfg := config()
 	cfg.Events = 4
 	h := newHub(t, cfg)

@@ -47,7 +47,7 @@ func (w *watch) reroute(e *engine.Event) bool {
 	return w.served() && !e.Routes.Concerns(w.prefix)
 }
 
-// reroute ends the watches that a change of the table concerns. It ignores rights, because the watcher may get more of them later.
+// reroute ends the watches that a change of the table concerns. It ignores permissions, because the watcher may get more of them later.
 // No watch may have unsent events.
 func (p *pump) reroute(number uint64, e *engine.Event) {
 	for _, id := range p.ids() {
@@ -58,8 +58,8 @@ func (p *pump) reroute(number uint64, e *engine.Event) {
 	}
 }
 
-// refuseForeign answers the start of a watch that is not served.
-func (p *pump) refuseForeign(w *watch) {
+// rejectForeign answers the start of a watch that is not served.
+func (p *pump) rejectForeign(w *watch) {
 	if p.hub.Head().Index < w.after.Index {
 		p.ended(w.id, lockstepv1.WatchEnded_REASON_STOPPED, "this node has not reached the position, and does not serve the prefix: try again")
 		return

@@ -21,7 +21,7 @@ func (h *Hub) Watch(ctx context.Context, deps Deps, start *lockstepv1.StartWatch
 	dst.ctx, dst.end = context.WithCancelCause(ctx)
 	orders := make(chan *lockstepv1.WatchRequest, 1)
 	orders <- &lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}}
-	interval := max(confirmInterval(start), minConfirmInterval) // the pump refuses a shorter one
+	interval := max(confirmInterval(start), minConfirmInterval) // the pump rejects a shorter one
 	due := deps.Clock.NewTicker(interval)
 	defer due.Stop()
 	p := newPump(h, deps, dst)

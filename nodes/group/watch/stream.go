@@ -123,7 +123,7 @@ type pump struct {
 	out     []byte
 	// scratch is nil between slices of work.
 	scratch *scratch
-	// of holds the rights of the watcher according to acl.
+	// of holds the permissions of the watcher according to acl.
 	of  *authz.Of
 	acl *authz.List
 	// broken is the error that kept a frame from being written to the stream.
@@ -239,7 +239,7 @@ func (p *pump) advance() error {
 		return nil
 	}
 	if next, through, nothing := p.skip(); nothing {
-		p.refreshRights()
+		p.refreshPermissions()
 		p.cursor, p.through = next, through
 		return p.flush()
 	}
@@ -248,7 +248,7 @@ func (p *pump) advance() error {
 		p.endAll(lockstepv1.WatchEnded_REASON_TOO_SLOW)
 		return p.flush()
 	}
-	p.refreshRights() // after reading: the events may have followed a change of the rights
+	p.refreshPermissions() // after reading: the events may have followed a change of the permissions
 	for i, given := 0, 0; i < len(events); i++ {
 		if given >= maxDeliveries || i > 0 && events[i].Routes != nil { // a watch gets its earlier events before a move ends it
 			next, through = p.cursor+uint64(i), events[i-1].Position

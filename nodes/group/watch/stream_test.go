@@ -72,16 +72,16 @@ func TestListingsThatNobodyReadsAreBounded(t *testing.T) {
 	})
 }
 
-// Between a look at the rights and the next at the events, entries may take a right away and use it.
-func TestEventsAfterALostRightStayHidden(t *testing.T) {
+// Between a look at the permissions and the next at the events, entries may take a right away and use it.
+func TestEventsAfterALostPermissionStayHidden(t *testing.T) {
 	hub := newHub(t, config())
 	s := newState(hub)
 	s.apply(&engine.OpenSession{SecretHash: [32]byte{1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"})
 	set := func(sequence uint64, path string) {
 		s.apply(&engine.SetValue{Request: engine.Request{Session: 1, Sequence: sequence}, Path: path, Data: "x"})
 	}
-	before := &authz.List{Rules: []authz.Rule{{Principal: "w", Path: "/", Verbs: authz.Read}}}
-	after := &authz.List{Rules: []authz.Rule{{Principal: "o", Path: "/", Verbs: authz.Admin}}}
+	before := &authz.List{Rules: []authz.Rule{{Principal: "w", Path: "/", Permissions: authz.Read}}}
+	after := &authz.List{Rules: []authz.Rule{{Principal: "o", Path: "/", Permissions: authz.Admin}}}
 	var now atomic.Pointer[authz.List]
 	var armed atomic.Bool
 	now.Store(before)
@@ -218,7 +218,7 @@ func TestListingOfALockWithManyHolders(t *testing.T) {
 	assert.Zero(t, holders)
 }
 
-func TestRefusals(t *testing.T) {
+func TestRejections(t *testing.T) {
 	cfg := config()
 	cfg.Events, cfg.Watches = 2, 1
 	hub := newHub(t, cfg)

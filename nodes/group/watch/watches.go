@@ -38,7 +38,7 @@ func (p *pump) handleRequest(request *lockstepv1.WatchRequest) {
 }
 
 func (p *pump) start(request *lockstepv1.StartWatch) {
-	p.refreshRights()
+	p.refreshPermissions()
 	if why := p.check(request); why != "" {
 		p.end(request.GetWatch(), lockstepv1.WatchEnded_REASON_INVALID, why)
 		return
@@ -47,8 +47,8 @@ func (p *pump) start(request *lockstepv1.StartWatch) {
 		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_FORBIDDEN, p.forbids(request.GetPrefix()))
 		return
 	}
-	if refused := p.hub.enter(p.deps.Principal, p.acl.QuotaOf(p.deps.Principal).Watches, p.deps.Operator); refused != "" {
-		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, refused)
+	if rejected := p.hub.enter(p.deps.Principal, p.acl.QuotaOf(p.deps.Principal).Watches, p.deps.Operator); rejected != "" {
+		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, rejected)
 		return
 	}
 	if !p.begin(request) {
@@ -85,7 +85,7 @@ func (p *pump) begin(request *lockstepv1.StartWatch) bool {
 	}
 	w.routes = p.hub.routesBefore(w.from)
 	if !w.served() {
-		p.refuseForeign(w)
+		p.rejectForeign(w)
 		return false
 	}
 	w.told = w.after
@@ -211,7 +211,7 @@ func (p *pump) join(w *watch) bool {
 			p.ended(w.id, lockstepv1.WatchEnded_REASON_TOO_SLOW, err.Error())
 			return false
 		}
-		p.refreshRights()
+		p.refreshPermissions()
 		for i := range events {
 			if events[i].Routes != nil && !w.reroute(&events[i]) {
 				p.sendTouched(events[max(i-1, 0)].Position)
@@ -228,7 +228,7 @@ func (p *pump) join(w *watch) bool {
 		}
 		number = next
 	}
-	if !p.covers(w.prefix, w.exact) { // the rights have changed in the meantime
+	if !p.covers(w.prefix, w.exact) { // the permissions have changed in the meantime
 		p.ended(w.id, lockstepv1.WatchEnded_REASON_FORBIDDEN, p.forbids(w.prefix))
 		return false
 	}

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// window is how long a path stays in the table after its last refusal. The counts cover one to two windows.
+	// window is how long a path stays in the table after its last rejection. The counts cover one to two windows.
 	window = 2 * time.Minute
 	// maxPause is how long it stays while no attempt has succeeded. It covers a job that tries once an hour.
 	maxPause = 65 * time.Minute
-	// patience is how long callers count as still trying after a refusal, beyond twice the longest pause between two refusals.
+	// patience is how long callers count as still trying after a rejection, beyond twice the longest pause between two rejections.
 	patience = 10 * time.Second
 	// maxPaths is how many paths one principal can add to the table. All together can add twice as many.
 	maxPaths = 4096
@@ -25,27 +25,27 @@ const (
 
 // Counts describes the recent attempts for one lock.
 type Counts struct {
-	Granted, Refused uint64
-	// RefusedSince is the log time since which every attempt was refused. It is 0 after a grant, and if nobody tries any more.
-	RefusedSince engine.LogTime
+	Granted, Rejected uint64
+	// RejectedSince is the log time since which every attempt was rejected. It is 0 after a grant, and if nobody tries any more.
+	RejectedSince engine.LogTime
 }
 
-// Table has the paths with recent refusals. The zero Table is empty. All methods may be called from any goroutine.
+// Table has the paths with recent rejections. The zero Table is empty. All methods may be called from any goroutine.
 type Table struct {
 	mu   sync.Mutex
 	rows map[string]*row
-	// added has the rows by the principal that was refused first. Each list is in the order of the last refusals.
+	// added has the rows by the principal that was rejected first. Each list is in the order of the last rejections.
 	added map[string]*list.List
 	// swept is when old rows were last deleted.
 	swept engine.LogTime
 }
 
 type row struct {
-	// poller has the last refused request. Its Since is 0 after a grant.
+	// poller has the last rejected request. Its Since is 0 after a grant.
 	poller engine.Poller
-	// last is the time of the last refusal.
+	// last is the time of the last rejection.
 	last engine.LogTime
-	// pause is the longest time between two refusals since poller.Since.
+	// pause is the longest time between two rejections since poller.Since.
 	pause time.Duration
 	// began is the start of the current window.
 	began             engine.LogTime
@@ -56,7 +56,7 @@ type row struct {
 }
 
 // tally is what happened in one window.
-type tally struct{ granted, refused uint64 }
+type tally struct{ granted, rejected uint64 }
 
 // advance starts the window that contains now.
 func (r *row) advance(now engine.LogTime) {
@@ -78,17 +78,17 @@ func (r *row) expired(now engine.LogTime) bool {
 }
 
 func (r *row) counts(now engine.LogTime) Counts {
-	c := Counts{Granted: r.current.granted + r.previous.granted, Refused: r.current.refused + r.previous.refused}
+	c := Counts{Granted: r.current.granted + r.previous.granted, Rejected: r.current.rejected + r.previous.rejected}
 	if now.Sub(r.last) <= patience+2*r.pause {
-		c.RefusedSince = r.poller.Since
+		c.RejectedSince = r.poller.Since
 	}
-	if r.expired(now) || c.RefusedSince == 0 && now.Sub(r.last) >= window {
+	if r.expired(now) || c.RejectedSince == 0 && now.Sub(r.last) >= window {
 		return Counts{}
 	}
 	return c
 }
 
-// grant counts a grant. That ends the run of refusals only if the refused request could have been granted instead.
+// grant counts a grant. That ends the run of rejections only if the rejected request could have been granted instead.
 func (r *row) grant(ev *engine.Event) {
 	r.advance(ev.Time)
 	r.current.granted++
@@ -99,8 +99,8 @@ func (r *row) grant(ev *engine.Event) {
 	}
 }
 
-// Refuse counts a refusal. A principal that has used up its share of the table loses its own least recent path.
-func (t *Table) Refuse(principal string, want engine.LockRequest, now engine.LogTime) {
+// Reject counts a rejection. A principal that has used up its share of the table loses its own least recent path.
+func (t *Table) Reject(principal string, want engine.LockRequest, now engine.LogTime) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.find(want.Path, now)
@@ -111,7 +111,7 @@ func (t *Table) Refuse(principal string, want engine.LockRequest, now engine.Log
 		return
 	}
 	r.advance(now)
-	r.current.refused++
+	r.current.rejected++
 	if r.poller.Since == 0 {
 		r.poller.Since = max(now, 1)
 	} else {
@@ -142,7 +142,7 @@ func (t *Table) Follow(events []engine.Event) {
 	}
 }
 
-// Of returns the counts of a path. They are zero if it had no recent refusal.
+// Of returns the counts of a path. They are zero if it had no recent rejection.
 func (t *Table) Of(path string, now engine.LogTime) Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,7 +152,7 @@ func (t *Table) Of(path string, now engine.LogTime) Counts {
 	return Counts{}
 }
 
-// All returns the counts of all paths with recent refusals.
+// All returns the counts of all paths with recent rejections.
 func (t *Table) All(now engine.LogTime) map[string]Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -169,7 +169,7 @@ func (t *Table) All(now engine.LogTime) map[string]Counts {
 func (t *Table) Pollers(now engine.LogTime) (all []engine.Poller) {
 	t.mu.Lock()
 	for _, r := range t.rows {
-		if r.counts(now).RefusedSince != 0 {
+		if r.counts(now).RejectedSince != 0 {
 			all = append(all, r.poller)
 		}
 	}

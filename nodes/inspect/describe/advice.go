@@ -17,7 +17,7 @@ func (d *describer) advice() (all []*lockstepv1.Advice) {
 	add := func(does, format string, args ...any) {
 		command := fmt.Sprintf(format, args...)
 		if len(all) < maxAdvice && !slices.ContainsFunc(all, func(a *lockstepv1.Advice) bool { return a.GetCommand() == command }) {
-			all = append(all, &lockstepv1.Advice{Command: command, Does: does})
+			all = append(all, &lockstepv1.Advice{Command: command, Effect: does})
 		}
 	}
 	chain := false
@@ -28,7 +28,7 @@ func (d *describer) advice() (all []*lockstepv1.Advice) {
 		}
 		chain = chain || h.WaitsFor != ""
 		if does, now := h.remedy(); does != "" {
-			add(does+prose.If(!h.MayRevoke, " (you lack the right: ask an operator)"),
+			add(does+prose.If(!h.MayRevoke, " (you lack the permission: ask an operator)"),
 				`lockstep release %s --force%s --token %d --reason "..."`, prose.ShellQuote(g.GetPath()), prose.If(now, " --now"), g.GetToken())
 		}
 	}
@@ -40,14 +40,14 @@ func (d *describer) advice() (all []*lockstepv1.Advice) {
 	}
 	if chain && d.Explanation.GetRules().GetDeadlocks() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {
 		namespace := lockpath.Namespace(d.lock.GetPath())
-		add("detect deadlocks, and refuse one request of each", "lockstep policy %s --deadlocks detect", prose.ShellQuote(namespace))
+		add("detect deadlocks, and reject one request of each", "lockstep policy %s --deadlocks detect", prose.ShellQuote(namespace))
 	}
 	return all
 }
 
 func (d *describer) blockingGrants() (all []*lockstepv1.Grant) {
 	for _, w := range d.Explanation.GetWaiters() {
-		for _, b := range w.GetInTheWay() {
+		for _, b := range w.GetBlockers() {
 			if b.GetHolder() != nil {
 				all = append(all, b.GetHolder())
 			}
@@ -68,7 +68,7 @@ func (h *holder) remedy() (does string, now bool) {
 	case h.asked() || h.Final:
 		return "in an emergency: end the grant at once; then only fencing protects your data", true
 	case k == timedLease:
-		return "refuse further extensions, so that the " + h.noun() + " ends " + h.end(), false
+		return "reject further extensions, so that the " + h.noun() + " ends " + h.end(), false
 	case k == live:
 		return "ask " + h.who(h.grant.GetSession()) + " to release it", false
 	default:

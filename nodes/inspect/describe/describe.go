@@ -39,7 +39,7 @@ func Lock(facts Facts) *lockstepv1.Description {
 	for _, g := range facts.Holders {
 		h := d.holder(g)
 		out.Holders = append(out.Holders, &lockstepv1.Description_Holder{
-			Grant: g, Says: h.says(), Outlook: h.outlook(), IfAsked: h.ifAsked(), IfTaken: h.ifTaken(),
+			Grant: g, Summary: h.says(), Outlook: h.outlook(), IfRevoked: h.ifRevoked(), IfForced: h.ifForced(),
 			MayRevoke: h.MayRevoke, WaitsFor: h.WaitsFor,
 		})
 	}

@@ -40,7 +40,7 @@ var situations = []situation{
 	{name: "read from a follower"},
 	{name: "an hour without a leader", explanation: `info {clocks {clock_ns: 1000s} clocks {log_time_ns: 95s clock_ns: 4695s}}`},
 	{name: "silent", session: `heard_ns: 8s`},
-	{name: "silent, read from a follower", session: `silence_ns: 5s state: SESSION_STATE_KIND_JEOPARDY`},
+	{name: "silent, read from a follower", session: `unresponsive_ns: 5s state: SESSION_STATE_KIND_JEOPARDY`},
 	{name: "disconnected", session: `heard_ns: 2s`},
 	{name: "expired", session: `state: SESSION_STATE_KIND_EXPIRED`},
 	{name: "asked", session: connected, grant: `revocation: 3`},
@@ -54,7 +54,7 @@ var situations = []situation{
 	{name: "Terraform, below", session: leased + ` label: "Terraform of ann" client_kind: "terraform"`, grant: `path: "/a/b/#state"`},
 	{
 		name: "Redis key", session: leased, grant: timed, details: engine.GrantDetails{Key: true},
-		explanation: `lock {attempts {granted: 9 refused: 91 refused_since_ns: 50s}}`,
+		explanation: `lock {attempts {granted: 9 rejected: 91 rejected_since_ns: 50s}}`,
 	},
 	{name: "permits, above", grant: `path: "/a" mode: MODE_PERMIT permits: 2`},
 	{name: "a hostile path in the same request", grant: `path: "/z $(reboot)"`},
@@ -98,8 +98,8 @@ func (s *situation) facts(t *testing.T) Facts {
 	x := merged(t, &lockstepv1.Explanation{}, `lock {path: "/a/b" waiters: 1 now_ns: 100s}
 		waiters {waiter {session: 6 mode: MODE_EXCLUSIVE since_ns: 90s}}`, s.explanation)
 	x.Sessions = append(x.Sessions, merged(t, &lockstepv1.SessionInfo{}, `session: 7 label: "ci-7" principal: "ci" ttl_ns: 10s`, s.session))
-	blocker := merged(t, &lockstepv1.InTheWay{Path: g.GetPath()}, s.blocker)
-	x.Waiters[0].InTheWay = []*lockstepv1.InTheWay{blocker}
+	blocker := merged(t, &lockstepv1.Blockers{Path: g.GetPath()}, s.blocker)
+	x.Waiters[0].Blockers = []*lockstepv1.Blockers{blocker}
 	s.details.MayRevoke = true
 	f := Facts{Explanation: x, Neighbors: s.neighbors, Principal: "ci"}
 	f.Details = func(string, engine.Token) engine.GrantDetails { return s.details }
@@ -134,15 +134,15 @@ func TestSentences(t *testing.T) {
 		d := Lock(s.facts(t))
 		line("summary", d.GetSummary())
 		for _, h := range d.GetHolders() {
-			line("holder", h.GetSays())
+			line("holder", h.GetSummary())
 			line("outlook", h.GetOutlook())
-			line("asked", h.GetIfAsked())
-			line("taken", h.GetIfTaken())
+			line("asked", h.GetIfRevoked())
+			line("taken", h.GetIfForced())
 		}
-		line("request", d.GetRequests()[0].GetSays())
-		line("because", d.GetRequests()[0].GetBecause()[0])
+		line("request", d.GetRequests()[0].GetSummary())
+		line("because", d.GetRequests()[0].GetReasons()[0])
 		for _, a := range d.GetAdvice() {
-			line("advice", a.GetCommand()+" # "+a.GetDoes())
+			line("advice", a.GetCommand()+" # "+a.GetEffect())
 		}
 	}
 	const golden = "testdata/sentences.txt"

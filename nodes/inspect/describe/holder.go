@@ -75,7 +75,7 @@ func (h *holder) terraform() bool {
 }
 
 func (h *holder) silence() time.Duration {
-	return time.Duration(max(h.session.GetHeardNs(), h.session.GetSilenceNs()))
+	return time.Duration(max(h.session.GetHeardNs(), h.session.GetUnresponsiveNs()))
 }
 
 // expiry says when the session expires without a heartbeat. Only the leader knows that.

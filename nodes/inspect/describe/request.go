@@ -12,7 +12,7 @@ import (
 func (d *describer) request(place int, x *lockstepv1.ExplainedWaiter) *lockstepv1.Description_Request {
 	w, next := x.GetWaiter(), place == 0
 	var because []string
-	for _, b := range x.GetInTheWay() {
+	for _, b := range x.GetBlockers() {
 		because = append(because, d.because(w, b))
 		next = next && b.GetAhead() == nil
 	}
@@ -35,11 +35,11 @@ func (d *describer) request(place int, x *lockstepv1.ExplainedWaiter) *lockstepv
 	}
 	who := d.subject(w.GetSession()) + prose.If(next, ", the next to be served,")
 	says := fmt.Sprintf("%s has waited %s %s, %s", who, d.ago(w.GetSinceNs()), what, ends)
-	return &lockstepv1.Description_Request{Waiter: w.GetWaiter(), Says: says, Because: because}
+	return &lockstepv1.Description_Request{Waiter: w.GetWaiter(), Summary: says, Reasons: because}
 }
 
 // because describes one thing that blocks a request.
-func (d *describer) because(w *lockstepv1.Waiter, b *lockstepv1.InTheWay) string {
+func (d *describer) because(w *lockstepv1.Waiter, b *lockstepv1.Blockers) string {
 	switch {
 	case b.GetLockDelay() != nil:
 		return d.where(b.GetPath()) + " is " + d.closed(b.GetLockDelay())

@@ -2,8 +2,8 @@ package describe
 
 import "lockstep/internal/prose"
 
-// ifAsked says what a revocation does, or returns "" if it would not free the lock any sooner.
-func (h *holder) ifAsked() (s string) {
+// ifRevoked says what a revocation does, or returns "" if it would not free the lock any sooner.
+func (h *holder) ifRevoked() (s string) {
 	if h.asked() {
 		return ""
 	}
@@ -28,8 +28,8 @@ func (h *holder) ifAsked() (s string) {
 	return s + h.delayUnlessReleased()
 }
 
-// ifTaken says what an immediate revocation does, or returns "" if it would do no more than waiting or asking.
-func (h *holder) ifTaken() string {
+// ifForced says what an immediate revocation does, or returns "" if it would do no more than waiting or asking.
+func (h *holder) ifForced() string {
 	var risk string
 	switch h.kind() {
 	case live:

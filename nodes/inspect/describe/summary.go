@@ -93,12 +93,12 @@ func (d *describer) queue() string {
 // pollers mentions the callers that try instead of waiting.
 func (d *describer) pollers() string {
 	a := d.lock.GetAttempts()
-	if a.GetRefused() == 0 {
+	if a.GetRejected() == 0 {
 		return ""
 	}
 	s := fmt.Sprintf(" Callers try without waiting: %d of %s failed",
-		a.GetRefused(), prose.Count(a.GetRefused()+a.GetGranted(), "recent attempt"))
-	return s + prose.If(a.GetRefusedSinceNs() != 0, ", and none has succeeded for "+d.ago(a.GetRefusedSinceNs())) + "."
+		a.GetRejected(), prose.Count(a.GetRejected()+a.GetGranted(), "recent attempt"))
+	return s + prose.If(a.GetRejectedSinceNs() != 0, ", and none has succeeded for "+d.ago(a.GetRejectedSinceNs())) + "."
 }
 
 // order describes the order in which requests are served.

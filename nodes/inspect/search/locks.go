@@ -73,7 +73,7 @@ func (s *Searcher) matcher(f *clientFilter) func(engine.SessionID) bool {
 func (s *Searcher) lockRank(path string, l engine.LockRef, order lockstepv1.LockSearch_Order) rank {
 	switch order {
 	case lockstepv1.LockSearch_ORDER_WAITERS:
-		return rank{-int64(l.Waiters()), -int64(s.Attempts[path].Refused), heldSince(l)}
+		return rank{-int64(l.Waiters()), -int64(s.Attempts[path].Rejected), heldSince(l)}
 	case lockstepv1.LockSearch_ORDER_AGE:
 		return rank{heldSince(l)}
 	case lockstepv1.LockSearch_ORDER_WAIT:
@@ -95,8 +95,8 @@ func (s *Searcher) wantedSince(path string, l engine.LockRef) int64 {
 	if session, queued := l.OldestWaiter(); session != 0 {
 		since = queued
 	}
-	if refused := s.Attempts[path].RefusedSince; refused != 0 {
-		since = min(since, refused)
+	if rejected := s.Attempts[path].RejectedSince; rejected != 0 {
+		since = min(since, rejected)
 	}
 	return int64(since)
 }

@@ -74,25 +74,25 @@ func (b *bed) searcher(principal string) *Searcher {
 
 func oneOf[T any](t *rapid.T, items ...T) T { return rapid.SampledFrom(items).Draw(t, "choice") }
 
-func drawSearcher(t *rapid.T) *Searcher {
+func generateSearcher(t *rapid.T) *Searcher {
 	var labels []string
 	for label := range hosts {
 		labels = append(labels, label)
 	}
 	slices.Sort(labels)
-	b, refused := newBed(), map[string]attempts.Counts{}
+	b, rejected := newBed(), map[string]attempts.Counts{}
 	for range 4 {
 		b.open("root", oneOf(t, labels...))
 	}
 	require.IsType(t, &engine.Done{}, b.do(&engine.SetACL{Request: b.header(1), List: authz.List{Rules: []authz.Rule{
-		{Principal: "root", Path: "/", Verbs: authz.Admin | authz.Acquire}, {Principal: "ann", Path: "/a", Verbs: authz.Acquire},
+		{Principal: "root", Path: "/", Permissions: authz.Admin | authz.Acquire}, {Principal: "ann", Path: "/a", Permissions: authz.Acquire},
 	}}}))
 	b.do(&engine.SetRules{Request: b.header(1), Path: "/a", Hierarchy: engine.On, Policy: engine.Random})
 	for i := range 40 {
 		b.now += engine.LogTime(oneOf(t, 0, 200*time.Millisecond))
 		path := oneOf(t, "/a", "/a-b", "/Build") + oneOf(t, "/1", "/2", "/3/Desk", "/3", "/οδος", "/7")
 		mode := oneOf(t, engine.Shared, engine.Exclusive)
-		refused[path] = oneOf(t, attempts.Counts{}, attempts.Counts{Refused: 3}, attempts.Counts{Refused: 1, RefusedSince: b.now})
+		rejected[path] = oneOf(t, attempts.Counts{}, attempts.Counts{Rejected: 3}, attempts.Counts{Rejected: 1, RejectedSince: b.now})
 		if id := oneOf[engine.SessionID](t, 0, 0, 0, 1, 2, 3, 4); id != 0 {
 			b.do(&engine.Acquire{Request: b.header(id), Owner: engine.OwnerID(i + 1), Path: path, Mode: mode, Wait: engine.WaitForever})
 			continue
@@ -104,11 +104,11 @@ func drawSearcher(t *rapid.T) *Searcher {
 		})
 	}
 	s := b.searcher(oneOf(t, "root", "ann"))
-	s.Attempts = refused
+	s.Attempts = rejected
 	return s
 }
 
-func drawText(t *rapid.T) string {
+func generateText(t *rapid.T) string {
 	return oneOf(t, "", "", "", "DESK", "build", "ann", "7", "δος", ".2.3", "/3")
 }
 
@@ -138,7 +138,7 @@ func slowLocks(s *Searcher, prefix string, m *lockstepv1.LockSearch) map[string]
 	keys := map[string][]float64{}
 	for l := range s.View.Locks(prefix, "") {
 		var ids []engine.SessionID
-		held, wanted := math.Inf(1), cmp.Or(float64(s.Attempts[l.Path].RefusedSince), math.Inf(1))
+		held, wanted := math.Inf(1), cmp.Or(float64(s.Attempts[l.Path].RejectedSince), math.Inf(1))
 		for _, g := range l.Holders {
 			ids, held = append(ids, g.Session), min(held, float64(g.SinceTime))
 		}
@@ -151,7 +151,7 @@ func slowLocks(s *Searcher, prefix string, m *lockstepv1.LockSearch) map[string]
 			return isWanted(info, m.GetClient(), m.GetHost()) && (m.GetSession() == 0 || m.GetSession() == uint64(info.ID))
 		})
 		if involved && has(l.Path, m.GetPath()) {
-			keys[l.Path] = [][]float64{nil, {-float64(l.Waiters), -float64(s.Attempts[l.Path].Refused), held}, {held}, {wanted, held}}[m.GetOrder()]
+			keys[l.Path] = [][]float64{nil, {-float64(l.Waiters), -float64(s.Attempts[l.Path].Rejected), held}, {held}, {wanted, held}}[m.GetOrder()]
 		}
 	}
 	return keys
@@ -159,10 +159,10 @@ func slowLocks(s *Searcher, prefix string, m *lockstepv1.LockSearch) map[string]
 
 func TestProp_LockSearchEqualsSortingTheListing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := drawSearcher(t)
+		s := generateSearcher(t)
 		for range 20 {
 			m := &lockstepv1.LockSearch{
-				Path: drawText(t), Client: drawText(t), Host: drawText(t), Session: oneOf[uint64](t, 0, 0, 0, 2, 5),
+				Path: generateText(t), Client: generateText(t), Host: generateText(t), Session: oneOf[uint64](t, 0, 0, 0, 2, 5),
 				Order: oneOf[lockstepv1.LockSearch_Order](t, 0, 1, 2, 3), Skip: oneOf[uint32](t, 0, 1, 4),
 			}
 			prefix, after, limit := oneOf(t, "/", "/", "/a"), oneOf(t, "", "", "/a/2"), oneOf(t, 1, 3, 100)
@@ -199,11 +199,11 @@ func slowSessions(s *Searcher, request *lockstepv1.ListSessions) map[engine.Sess
 
 func TestProp_SessionSearchEqualsSortingTheListing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := drawSearcher(t)
+		s := generateSearcher(t)
 		for range 20 {
 			m := &lockstepv1.ListSessions{After: oneOf[uint64](t, 0, 3), WithoutLeases: oneOf(t, false, false, true)}
 			m.Search = &lockstepv1.SessionSearch{
-				Client: drawText(t), Host: drawText(t), Ending: oneOf(t, false, false, true),
+				Client: generateText(t), Host: generateText(t), Ending: oneOf(t, false, false, true),
 				Order: oneOf[lockstepv1.SessionSearch_Order](t, 0, 1, 2, 3), Skip: oneOf[uint32](t, 0, 1, 4),
 			}
 			limit := oneOf(t, 1, 3, 100)

@@ -73,7 +73,7 @@ func (s *Searcher) remaining(info *engine.SessionInfo, ends leaseEnds) time.Dura
 	case info.State == engine.SessionExpired:
 		return 0
 	case !info.Lease:
-		return max(info.TTL-max(info.Silence, s.Leader.Heard(info.ID)), 0)
+		return max(info.TTL-max(info.Unresponsive, s.Leader.Heard(info.ID)), 0)
 	}
 	if end := ends(info.ID); end != 0 {
 		return max(end.Sub(s.Now), 0)

@@ -38,5 +38,5 @@ func (Anyone) Confirm(string, *lockstepv1.Introduction, map[string]*lockstepv1.I
 // Overhear does nothing.
 func (Anyone) Overhear(string, *lockstepv1.Introduction) {}
 
-// Refused is never called.
-func (Anyone) Refused(*lockstepv1.Problem) {}
+// Rejected is never called.
+func (Anyone) Rejected(*lockstepv1.Problem) {}

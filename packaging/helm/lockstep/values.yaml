@@ -25,7 +25,7 @@ config:
     format: json
 
 tls:
-  # generated: Helm creates an authority and the certificates. Not for `helm template` or Argo CD, which would create new ones each time.
+  # generated: Helm creates a CA and the certificates. Not for `helm template` or Argo CD, which would create new ones each time.
   # cert-manager: cert-manager issues and renews the certificates.
   # secret: you provide them.
   source: generated
@@ -35,7 +35,7 @@ tls:
   extraNames: []
   # generated: raise this number to renew all certificates now.
   generation: 1
-  # cert-manager: such as {kind: ClusterIssuer, name: internal}. Empty: an authority for this release alone.
+  # cert-manager: such as {kind: ClusterIssuer, name: internal}. Empty: a CA for this release alone.
   issuerRef: {}
   # secret: the names of Secrets with ca.crt, tls.crt and tls.key. Only the ServiceMonitor needs the last one.
   secrets:
@@ -46,14 +46,14 @@ tls:
 # Principals that get a certificate, each in the Secret PREFIX-client-PRINCIPAL.
 clients: []
 
-# Principals that may change members and rights. The first one is the chart's own, and gets a certificate.
+# Principals that may change members and permissions. The first one is the chart's own, and gets a certificate.
 operators: [operator]
 
 # If there are rules, each install and upgrade replaces the cluster's rules and quotas. The chart adds the rules of the operators.
 # Without rules, the chart leaves both alone, and at first every client may use every lock.
-rights:
+permissions:
   rules: []
-  # - {principal: shop, path: /shop, rights: "acquire,value"}
+  # - {principal: shop, path: /shop, permissions: "acquire,value"}
   # Only quotas keep the locks within the memory limit.
   quotas:
     - {principal: "*", sessions: 10000, locks: 100000, waiters: 10000}

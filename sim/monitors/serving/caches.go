@@ -59,7 +59,7 @@ func (c *client) watching() *decoder {
 	}}
 }
 
-func (c *caches) answered(a *attempt, f *lockstepv1.NodeFrame) {
+func (c *caches) responded(a *attempt, f *lockstepv1.NodeFrame) {
 	if path := a.frame.GetListLocks().GetPrefix(); f.GetLockList().GetInfo().GetLinearizable() {
 		c.loaded[path] = max(c.loaded[path], a.sent)
 	}

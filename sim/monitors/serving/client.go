@@ -115,7 +115,7 @@ func (s *clientStream) checkBinding(bind *lockstepv1.BindSession) {
 func (s *clientStream) reply(f *lockstepv1.NodeFrame) {
 	if a := s.pending[f.GetId()]; a != nil {
 		delete(s.pending, f.GetId())
-		s.answered(a, f)
+		s.responded(a, f)
 	}
 	b := s.bindings[cmp.Or(f.GetSession(), f.GetSessionEvents().GetSession())]
 	if b == nil {
@@ -134,8 +134,8 @@ func (s *clientStream) reply(f *lockstepv1.NodeFrame) {
 	}
 }
 
-func (s *clientStream) answered(a *attempt, f *lockstepv1.NodeFrame) {
-	s.caches.answered(a, f)
+func (s *clientStream) responded(a *attempt, f *lockstepv1.NodeFrame) {
+	s.caches.responded(a, f)
 	if session, binds := boundBy(a.frame, f); binds {
 		s.bind(session, a, f)
 	}
@@ -165,7 +165,7 @@ func (s *clientStream) answered(a *attempt, f *lockstepv1.NodeFrame) {
 	}
 }
 
-// isFinal reports whether an answer is not one after which a client repeats its request.
+// isFinal reports whether a response is not one after which a client repeats its request.
 func isFinal(f *lockstepv1.NodeFrame) bool {
 	code := f.GetProblem().GetCode()
 	return f.GetProblem() == nil || code == lockstepv1.Code_CODE_INVALID || code == lockstepv1.Code_CODE_NOT_PERMITTED

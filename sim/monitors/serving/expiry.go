@@ -32,7 +32,7 @@ type promise struct {
 // inheritSessions gives each session its TTL, less its recorded silence.
 func (l *leadership) inheritSessions(e *engine.Engine) {
 	for s := range e.Sessions(0) {
-		l.promises[uint64(s.ID)] = &promise{l.now() - s.Silence, s.TTL}
+		l.promises[uint64(s.ID)] = &promise{l.now() - s.Unresponsive, s.TTL}
 		l.undecided[uint64(s.ID)] = 0
 	}
 }
@@ -47,7 +47,7 @@ func (l *leadership) checkDecisions(a *replica.Applied) {
 		}
 	}
 	for i, command := range a.Entry.Commands {
-		if _, refused := a.Outcome.Results[i].(*engine.Refused); refused {
+		if _, rejected := a.Outcome.Results[i].(*engine.Rejected); rejected {
 			continue
 		}
 		switch c := command.(type) {
@@ -55,7 +55,7 @@ func (l *leadership) checkDecisions(a *replica.Applied) {
 			p := valueOf(l.promises, uint64(c.Session))
 			l.require(nothingExpiresEarly, l.committed-p.heard >= p.ttl, "%s proposes to expire session %d after %v, with a TTL of %v",
 				l.name, c.Session, l.committed-p.heard, p.ttl)
-		case *engine.Silent:
+		case *engine.Unresponsive:
 			l.checkSilence(uint64(c.Session))
 			l.undecided[uint64(c.Session)] = 0
 		}
@@ -68,7 +68,7 @@ func (l *leadership) checkUndecided(e *engine.Engine, gap time.Duration) {
 	const maxGap, margin = 250 * time.Millisecond, 2 * time.Second
 	for _, id := range slices.Sorted(maps.Keys(l.undecided)) {
 		s, found := e.Session(engine.SessionID(id)) // the log does not show that a restore has cleared the silence
-		if !found || s.State == engine.SessionExpired || s.Silence == 0 || len(l.impaired[l.name]) > 0 {
+		if !found || s.State == engine.SessionExpired || s.Unresponsive == 0 || len(l.impaired[l.name]) > 0 {
 			delete(l.undecided, id)
 			continue
 		}

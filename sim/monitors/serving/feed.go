@@ -9,8 +9,8 @@ import (
 var (
 	// From a binding until an interruption, a stream carries all events and answers of the session in log order, and each state at its place.
 	eventsHaveNoGap = newRule("EventsHaveNoGap")
-	// The state of a session has the answers that its client has not acknowledged.
-	answersAreKept = newRule("AnswersAreKept")
+	// The state of a session has the responses that its client has not acknowledged.
+	responsesAreKept = newRule("ResponsesAreKept")
 )
 
 // feed is the sequence of a session on one stream.
@@ -113,9 +113,9 @@ func (s *requestStream) checkState(state *lockstepv1.SessionState) {
 			continue
 		}
 		acknowledged = max(acknowledged, it.request.AckedThrough)
-		if sequence := it.request.Sequence; sequence > acknowledged && !it.refused { // some refusals are not kept
-			kept := slices.ContainsFunc(state.GetAnswers(), func(a *lockstepv1.NodeFrame) bool { return a.GetSequence() == sequence })
-			s.require(answersAreKept, kept, "%s sends session %d a state without %v", s.name, id, it)
+		if sequence := it.request.Sequence; sequence > acknowledged && !it.rejected { // some rejections are not kept
+			kept := slices.ContainsFunc(state.GetResponses(), func(a *lockstepv1.NodeFrame) bool { return a.GetSequence() == sequence })
+			s.require(responsesAreKept, kept, "%s sends session %d a state without %v", s.name, id, it)
 		}
 	}
 }

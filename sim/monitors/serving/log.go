@@ -56,12 +56,12 @@ type sessionState struct {
 	grantsChanged       engine.Position
 }
 
-// item is an event, or the answer to a request. The position of an answer has only its index.
+// item is an event, or the response to a request. The position of a response has only its index.
 type item struct {
 	at engine.Position
 	// request is nil for an event.
-	request *engine.Request
-	refused bool
+	request  *engine.Request
+	rejected bool
 	// last is set for an event that ends the sequence.
 	last bool
 }
@@ -102,7 +102,7 @@ func (l *log) add(e *engine.Engine, a *replica.Applied) {
 	events := a.Outcome.Events
 	for i, command := range a.Entry.Commands {
 		switch c := command.(type) {
-		case *engine.Silent:
+		case *engine.Unresponsive:
 			l.addState(e, c.Session)
 		case *engine.Alive:
 			l.addState(e, c.Session)
@@ -117,12 +117,12 @@ func (l *log) add(e *engine.Engine, a *replica.Applied) {
 			ev := &events[0]
 			l.addEvent(e, ev, ev.Command == number && ev.Session == request.Session && ev.Sequence == request.Sequence)
 		}
-		_, refused := a.Outcome.Results[i].(*engine.Refused)
+		_, rejected := a.Outcome.Results[i].(*engine.Rejected)
 		s := l.session(uint64(request.Session))
-		s.items = append(s.items, item{at: engine.Position{Index: l.index}, request: request, refused: refused})
+		s.items = append(s.items, item{at: engine.Position{Index: l.index}, request: request, rejected: rejected})
 	}
 	for i := range events {
-		l.addEvent(e, &events[i], false /* inAnswer */)
+		l.addEvent(e, &events[i], false /* inResponse */)
 	}
 }
 
@@ -134,13 +134,13 @@ func (l *log) addState(e *engine.Engine, id engine.SessionID) {
 	info, found := e.Session(id)
 	s.states = append(s.states, sessionState{
 		index: l.index, exists: found, alive: found && info.State != engine.SessionExpired,
-		ttl: info.TTL, grace: info.Grace, silence: info.Silence,
+		ttl: info.TTL, grace: info.Grace, silence: info.Unresponsive,
 		grants: info.Grants, waiters: info.Waiters, grantsChanged: info.GrantsChanged,
 	})
 }
 
-// addEvent adds an event. inAnswer says that the answer to its command reports it.
-func (l *log) addEvent(e *engine.Engine, ev *engine.Event, inAnswer bool) {
+// addEvent adds an event. inResponse says that the response to its command reports it.
+func (l *log) addEvent(e *engine.Engine, ev *engine.Event, inResponse bool) {
 	if len(ev.Path) <= len("/") || e.Routes().Serves(ev.Path) { // watches leave out the paths of other clusters
 		l.changes = append(l.changes, change{ev.Position, ev.Path})
 	}
@@ -149,7 +149,7 @@ func (l *log) addEvent(e *engine.Engine, ev *engine.Event, inAnswer bool) {
 	}
 	l.addState(e, ev.Session)
 	l.followGrant(ev)
-	if !inAnswer && isNews(ev) {
+	if !inResponse && isNews(ev) {
 		s := l.session(uint64(ev.Session))
 		s.items = append(s.items, item{at: ev.Position, last: ev.Kind == engine.EventSessionGone})
 	}

@@ -22,7 +22,7 @@ type node struct {
 	readIndexes   []readIndex
 	// toldOfCommit is set once a leader has sent it a commit index.
 	toldOfCommit bool
-	// relayed says when it last received each answer from a leader, by the answer's bytes.
+	// relayed says when it last received each answer from a leader, by the response's bytes.
 	relayed map[string]instant
 	// unspent counts the copies of each request that it has received, and has neither proposed nor denied.
 	unspent map[requestKey]int

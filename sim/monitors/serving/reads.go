@@ -10,7 +10,7 @@ import (
 var (
 	// A node gives a linearizable answer, or a read index, only after a quorum check that began after the request arrived.
 	answeredByTheLeader = newRule("AnsweredByTheLeader")
-	// Such an answer includes every entry that any node had applied when the request arrived.
+	// Such a response includes every entry that any node had applied when the request arrived.
 	readsAreLinearizable = newRule("ReadsAreLinearizable")
 	// A node that states the age of its state, or confirms a watch, has asked for a read index within that time, and has reached it.
 	readsFitTheirIndex = newRule("ReadsFitTheirIndex")
@@ -22,10 +22,10 @@ var (
 	remainingTimeIsCurrent = newRule("RemainingTimeIsCurrent")
 )
 
-// readIndex is a leader's answer to a follower.
+// readIndex is a leader's response to a follower.
 type readIndex struct {
-	asked, answered instant
-	index           uint64
+	asked, responded instant
+	index            uint64
 }
 
 // askingPeer collects the proofs that the node gets from a peer.
@@ -88,22 +88,22 @@ func (n *node) checkRead(q *request, f *lockstepv1.NodeFrame) {
 	case *lockstepv1.Validated, *lockstepv1.SessionState, *lockstepv1.Keys, *lockstepv1.Leased, *lockstepv1.SessionOpened:
 		n.checkLinearizable(q.arrival, body, positionOf(f).Index)
 		n.checkRemainingTime(q.arrival, f)
-	case *lockstepv1.Refusal:
+	case *lockstepv1.Rejection:
 		if body.GetReason() == lockstepv1.Reason_REASON_SESSION_UNKNOWN {
 			n.checkLinearizable(q.arrival, body, n.applied)
 		}
 	}
 }
 
-func (n *node) checkLinearizable(a arrival, answer any, index uint64) {
-	n.require(answeredByTheLeader, n.ledSince(a.at), "%s sends a %T without a quorum since the request arrived", n.name, answer)
+func (n *node) checkLinearizable(a arrival, response any, index uint64) {
+	n.require(answeredByTheLeader, n.ledSince(a.at), "%s sends a %T without a quorum since the request arrived", n.name, response)
 	n.require(readsAreLinearizable, index >= a.committed, "%s sends a %T of index %d, but entry %d was committed when the request arrived",
-		n.name, answer, index, a.committed)
+		n.name, response, index, a.committed)
 }
 
 // checkAge checks the age that the node states. It has measured that after it had both the request and the proof.
 func (n *node) checkAge(a arrival, age time.Duration, index uint64) {
-	proves := func(r readIndex) bool { return r.index <= index && max(a.at, r.answered)-r.asked <= age }
+	proves := func(r readIndex) bool { return r.index <= index && max(a.at, r.responded)-r.asked <= age }
 	n.require(readsFitTheirIndex, n.ledSince(a.at-age) || slices.ContainsFunc(n.readIndexes, proves),
 		"%s has no proof that its state at index %d is at most %v old", n.name, index, age)
 }

@@ -9,9 +9,9 @@ import (
 
 var (
 	// Each request on a stream gets one answer, with its own sequence number. A stream that serves later requests forgets none.
-	oneAnswer = newRule("OneAnswer")
+	oneResponse = newRule("OneResponse")
 	// A node proposes each copy of a request at most once, and never a copy of which it says that it was not executed.
-	answersAreTrue = newRule("AnswersAreTrue")
+	responsesAreTrue = newRule("ResponsesAreTrue")
 	// A change of keys whose outcome is unknown is repeated only with is_retry.
 	retriesAreMarked = newRule("RetriesAreMarked")
 )
@@ -79,8 +79,8 @@ func (s *requestStream) reply(f *lockstepv1.NodeFrame, relayed instant) {
 	case relayed >= q.at, q.key.sequence != 0:
 	case len(results) > 0:
 		for i, h := range q.frame.GetSendHeartbeats().GetHeartbeats() {
-			answered := i < len(results) && results[i].GetSession() == h.GetSession()
-			if s.require(oneAnswer, answered, "%s has no result for the heartbeat of session %d", s.name, h.GetSession()) {
+			responded := i < len(results) && results[i].GetSession() == h.GetSession()
+			if s.require(oneResponse, responded, "%s has no result for the heartbeat of session %d", s.name, h.GetSession()) {
 				s.checkHeartbeat(q.arrival, h, results[i])
 			}
 		}
@@ -97,7 +97,7 @@ func (s *requestStream) take(f *lockstepv1.NodeFrame) *request {
 	i := slices.IndexFunc(s.pending, func(q *request) bool {
 		return q.frame.GetId() == f.GetId() && (f.GetSession() == 0 || q.key.session == f.GetSession() && q.key.sequence == f.GetSequence())
 	})
-	if !s.require(oneAnswer, i >= 0, "%s sends a %T with ID %d, for which no request waits", s.name, f.GetBody(), f.GetId()) {
+	if !s.require(oneResponse, i >= 0, "%s sends a %T with ID %d, for which no request waits", s.name, f.GetBody(), f.GetId()) {
 		return nil
 	}
 	q := s.pending[i]
@@ -113,7 +113,7 @@ func (s *requestStream) checkForgotten() {
 	s.served = s.now()
 	for _, q := range s.pending {
 		q.overtaken++
-		s.require(oneAnswer, q.overtaken != patience || q.frame.GetChangeMember() != nil,
+		s.require(oneResponse, q.overtaken != patience || q.frame.GetChangeMember() != nil,
 			"%s has not answered a %T for %v, while it served later requests", s.name, q.frame.GetBody(), s.now()-q.at)
 	}
 }
@@ -124,7 +124,7 @@ func (n *node) spend(key requestKey, how string) {
 		return
 	}
 	n.unspent[key]--
-	n.require(answersAreTrue, n.unspent[key] >= 0, "%s %s request %d of session %d, but has already proposed or denied each copy",
+	n.require(responsesAreTrue, n.unspent[key] >= 0, "%s %s request %d of session %d, but has already proposed or denied each copy",
 		n.name, how, key.sequence, key.session)
 }
 

@@ -92,7 +92,7 @@ func headerOf(f *lockstepv1.ClientFrame) *lockstepv1.RequestHeader {
 	return nil
 }
 
-// positionOf returns the position of an answer, or the zero Position.
+// positionOf returns the position of a response, or the zero Position.
 func positionOf(f *lockstepv1.NodeFrame) engine.Position {
 	switch body := bodyOf(f).(type) {
 	case hasPosition:
@@ -114,12 +114,12 @@ func later(a, b engine.Position) engine.Position {
 	return a
 }
 
-// denies reports whether an answer says that its request was not executed, and never will be.
+// denies reports whether a response says that its request was not executed, and never will be.
 func denies(f *lockstepv1.NodeFrame) bool {
 	return f.GetProblem() != nil && f.GetProblem().GetCode() != lockstepv1.Code_CODE_UNKNOWN_OUTCOME
 }
 
-// boundBy returns the session whose events begin with an answer. It returns false for other answers.
+// boundBy returns the session whose events begin with a response. It returns false for other answers.
 func boundBy(q *lockstepv1.ClientFrame, f *lockstepv1.NodeFrame) (uint64, bool) {
 	if opened := f.GetSessionOpened(); opened != nil {
 		return opened.GetSession(), true

@@ -28,30 +28,30 @@ type tenant struct {
 	*client
 	session uint64
 	// attempts holds the copies of each request, and answered the requests whose outcome has arrived.
-	attempts map[uint64][]*attempt
-	answered map[uint64]bool
+	attempts  map[uint64][]*attempt
+	responded map[uint64]bool
 	// acknowledged and seen are the highest values in its headers. seenAt is when seen last rose.
 	acknowledged uint64
 	seen         engine.Position
 	seenAt       instant
 	// received is the position up to which it can know the session's grants.
 	received engine.Position
-	// refused holds the grants of which a refusal has said that they are over. A hold that has run out may stay in the log for a moment.
-	refused map[*grant]bool
+	// rejected holds the grants of which a rejection has said that they are over. A hold that has run out may stay in the log for a moment.
+	rejected map[*grant]bool
 	validity
 }
 
 func newTenant(c *client, session uint64) *tenant {
 	return &tenant{
-		client: c, session: session, attempts: map[uint64][]*attempt{}, answered: map[uint64]bool{},
-		refused: map[*grant]bool{}, validity: newValidity(),
+		client: c, session: session, attempts: map[uint64][]*attempt{}, responded: map[uint64]bool{},
+		rejected: map[*grant]bool{}, validity: newValidity(),
 	}
 }
 
 func (t *tenant) checkHeader(h *lockstepv1.RequestHeader) {
 	for t.acknowledged < h.GetAcknowledgedThrough() {
 		t.acknowledged++
-		if !t.require(repliesInWindow, t.answered[t.acknowledged], "%s acknowledges answer %d of session %d, which it has not received",
+		if !t.require(repliesInWindow, t.responded[t.acknowledged], "%s acknowledges answer %d of session %d, which it has not received",
 			t.name, t.acknowledged, t.session) {
 			return
 		}
@@ -100,15 +100,15 @@ func (t *tenant) firstInDoubt(sequence uint64) *attempt {
 	return nil
 }
 
-// decided records the answer to a request.
+// decided records the response to a request.
 func (t *tenant) decided(sequence uint64, f *lockstepv1.NodeFrame) {
-	t.answered[sequence] = true
+	t.responded[sequence] = true
 	a := t.firstInDoubt(sequence)
 	if a == nil {
 		return
 	}
 	if f.GetCancelled() != nil {
-		t.answered[a.frame.GetCancel().GetTarget()] = true
+		t.responded[a.frame.GetCancel().GetTarget()] = true
 	}
 	if granted := f.GetGranted(); granted != nil {
 		t.learnHold(granted.GetGrant(), a.sent, granted.GetHoldRemainingNs())
@@ -116,9 +116,9 @@ func (t *tenant) decided(sequence uint64, f *lockstepv1.NodeFrame) {
 			t.learnHold(g, a.sent, granted.GetHoldRemainingNs())
 		}
 	}
-	if f.GetRefusal().GetReason() == lockstepv1.Reason_REASON_NOT_HOLDER {
+	if f.GetRejection().GetReason() == lockstepv1.Reason_REASON_NOT_HOLDER {
 		if body, has := bodyOf(a.frame).(hasToken); has {
-			t.refused[t.log.grants[body.GetToken()]] = true
+			t.rejected[t.log.grants[body.GetToken()]] = true
 		}
 	}
 }
@@ -128,8 +128,8 @@ func (t *tenant) learnState(state *lockstepv1.SessionState, asked instant) {
 	for _, g := range state.GetGrants() {
 		t.learnHold(g.GetGrant(), asked, g.GetHoldRemainingNs())
 	}
-	for _, answer := range state.GetAnswers() {
-		t.decided(answer.GetSequence(), answer)
+	for _, response := range state.GetResponses() {
+		t.decided(response.GetSequence(), response)
 	}
 }
 
@@ -137,7 +137,7 @@ func (t *tenant) learnState(state *lockstepv1.SessionState, asked instant) {
 func (t *tenant) hasStakeAt(at engine.Position) bool {
 	s := t.log.session(t.session).at(at.Index)
 	stakes := int(s.grants + s.waiters)
-	for g := range t.refused {
+	for g := range t.rejected {
 		if g != nil && !g.endedBy(at) {
 			stakes--
 		}

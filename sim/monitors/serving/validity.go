@@ -11,15 +11,15 @@ import (
 
 var (
 	// A grant is valid for at most the TTL less the grace period, from the sending of an acknowledged heartbeat. That heartbeat counts
-	// only if the client has the events up to the position in its answer, and the grant still existed there.
+	// only if the client has the events up to the position in its response, and the grant still existed there.
 	validityNeedsAHeartbeat = newRule("ValidityNeedsAHeartbeat")
-	// A hold is valid for at most 98 % of its remaining time, from the first sending of the request whose answer states that time.
+	// A hold is valid for at most 98 % of its remaining time, from the first sending of the request whose response states that time.
 	holdsCountFromTheRequest = newRule("HoldsCountFromTheRequest")
-	// A client stops relying on a grant before it sends the release, the downgrade, the answer to a revocation, or the session's end.
+	// A client stops relying on a grant before it sends the release, the downgrade, the response to a revocation, or the session's end.
 	seenAfterValidity = newRule("SeenAfterValidity")
 )
 
-// validity holds the answers that allow a client to rely on its grants, and the requests by which it has given them up.
+// validity holds the responses that allow a client to rely on its grants, and the requests by which it has given them up.
 type validity struct {
 	renewals []renewal
 	// holds says until when it may rely on each hold.
@@ -74,7 +74,7 @@ func (t *tenant) renounce(a *attempt) {
 	case *lockstepv1.EndSession:
 		t.ended = cmp.Or(t.ended, a.sent)
 	case *lockstepv1.Convert:
-		if !t.answered[a.sequence] {
+		if !t.responded[a.sequence] {
 			t.conversions[body.GetToken()] = a
 		}
 	}

@@ -65,7 +65,7 @@ func (s *watchStream) reply(f *lockstepv1.WatchFrame) {
 		}
 		s.advance(w, position(f.GetEvents().GetThrough()), false /* sent */)
 	case f.GetConfirmed() != nil, f.GetUnconfirmed() != nil:
-		if !s.require(oneAnswer, len(s.confirms) > 0, "%s answers a request for a confirmation twice", s.name) {
+		if !s.require(oneResponse, len(s.confirms) > 0, "%s answers a request for a confirmation twice", s.name) {
 			return
 		}
 		if f.GetConfirmed() != nil {
@@ -76,7 +76,7 @@ func (s *watchStream) reply(f *lockstepv1.WatchFrame) {
 }
 
 // advance checks that a watch skips nothing up to a position. sent says that it gets the event
-// there. The watches and permissions oracles check watches from which rights may hide events.
+// there. The watches and permissions oracles check watches from which permissions may hide events.
 func (s *watchStream) advance(w *watch, to engine.Position, sent bool) {
 	changes := s.log.changes
 	i := sort.Search(len(changes), func(i int) bool { return changes[i].at.Compare(w.through) > 0 })

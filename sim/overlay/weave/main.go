@@ -46,7 +46,7 @@ func run(out, goroot string, mutants bool) error {
 			return err
 		}
 	}
-	if err := o.WeaveBounds(root, out); err != nil {
+	if err := o.WeaveLimits(root, out); err != nil {
 		return err
 	}
 	if goroot != "" {

@@ -17,10 +17,10 @@ import (
 
 // Names of the files.
 const (
-	// CAFile has the certificates of all authorities that the cluster trusts: one, or two while an
-	// authority is being replaced. Every node and client needs it.
+	// CAFile has the certificates of all CAs that the cluster trusts: one, or two while an
+	// CA is being replaced. Every node and client needs it.
 	CAFile = "ca.pem"
-	// CAKeyFile has the private key of the authority that issues certificates. Anyone who has it can act as any
+	// CAKeyFile has the private key of the CA that issues certificates. Anyone who has it can act as any
 	// node or client.
 	CAKeyFile = "ca-key.pem"
 	// NodeFile and NodeKeyFile have the certificate and key of a node.
@@ -34,8 +34,8 @@ const (
 )
 
 const (
-	// AuthorityValidity is the default validity of an authority.
-	AuthorityValidity = 10 * 365 * 24 * time.Hour
+	// CAValidity is the default validity of a CA.
+	CAValidity = 10 * 365 * 24 * time.Hour
 	// LeafValidity is the default validity of the certificates of nodes and clients.
 	LeafValidity = 2 * 365 * 24 * time.Hour
 )
@@ -43,40 +43,40 @@ const (
 // ErrExists is returned if a file exists and would be overwritten.
 var ErrExists = errors.New("file already exists")
 
-// Init creates the authority of a cluster in dir.
+// Init creates the CA of a cluster in dir.
 func Init(dir, cluster string, validity certs.Validity) error {
-	authority, err := certs.NewAuthority(cluster, validity)
+	ca, err := certs.NewCA(cluster, validity)
 	if err != nil {
 		return err
 	}
-	pair, err := authority.Pair()
+	pair, err := ca.Pair()
 	if err != nil {
 		return err
 	}
-	pair.Cert = certs.EncodeBundle(authority.Bundle())
+	pair.Cert = certs.EncodeBundle(ca.Bundle())
 	return save(dir, files{cert: CAFile, key: CAKeyFile}, pair, nil)
 }
 
-// Authority reads the authority from dir.
-func Authority(dir string) (*certs.Authority, error) {
+// CA reads the CA from dir.
+func CA(dir string) (*certs.CA, error) {
 	cert, err := os.ReadFile(filepath.Join(dir, CAFile))
 	if err != nil {
 		return nil, fmt.Errorf("no certificate authority in %s (to create one: `lockstepd certs init`): %w", dir, err)
 	}
 	key, err := os.ReadFile(filepath.Join(dir, CAKeyFile))
 	if err != nil {
-		return nil, fmt.Errorf("read the authority's key, which is needed to issue certificates: %w", err)
+		return nil, fmt.Errorf("read the CA's key, which is needed to issue certificates: %w", err)
 	}
-	authority, err := certs.LoadAuthority(certs.Pair{Cert: cert, Key: key})
+	ca, err := certs.LoadCA(certs.Pair{Cert: cert, Key: key})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
-	return authority, nil
+	return ca, nil
 }
 
 // IssueNode issues a certificate for a node. It writes the certificate, its key and the certificates
-// of the authorities to dir.
-func IssueNode(a *certs.Authority, dir, node string, hosts []string, validity certs.Validity) error {
+// of the CAs to dir.
+func IssueNode(a *certs.CA, dir, node string, hosts []string, validity certs.Validity) error {
 	pair, err := a.IssueNode(node, hosts, validity)
 	if err != nil {
 		return err
@@ -85,8 +85,8 @@ func IssueNode(a *certs.Authority, dir, node string, hosts []string, validity ce
 }
 
 // IssueClient issues a certificate for a client that acts as the principal. It writes the
-// certificate, its key and the certificates of the authorities to dir.
-func IssueClient(a *certs.Authority, dir, principal string, validity certs.Validity) error {
+// certificate, its key and the certificates of the CAs to dir.
+func IssueClient(a *certs.CA, dir, principal string, validity certs.Validity) error {
 	pair, err := a.IssueClient(principal, validity)
 	if err != nil {
 		return err
@@ -96,9 +96,9 @@ func IssueClient(a *certs.Authority, dir, principal string, validity certs.Valid
 
 type files struct{ cert, key string }
 
-// save writes a certificate, its key and the certificates of the authorities. It writes the key first,
+// save writes a certificate, its key and the certificates of the CAs. It writes the key first,
 // readable only by its owner.
-func save(dir string, names files, pair certs.Pair, a *certs.Authority) error {
+func save(dir string, names files, pair certs.Pair, a *certs.CA) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -114,9 +114,9 @@ func save(dir string, names files, pair certs.Pair, a *certs.Authority) error {
 	return saveBundle(dir, a)
 }
 
-// saveBundle writes the certificates of the authorities. The file may exist already, because all
+// saveBundle writes the certificates of the CAs. The file may exist already, because all
 // certificates of a cluster share it. saveBundle refuses to replace that of another cluster.
-func saveBundle(dir string, a *certs.Authority) error {
+func saveBundle(dir string, a *certs.CA) error {
 	path, bundle := filepath.Join(dir, CAFile), certs.EncodeBundle(a.Bundle())
 	have, err := os.ReadFile(path)
 	switch {
@@ -130,8 +130,8 @@ func saveBundle(dir string, a *certs.Authority) error {
 	if trusted, err := certs.ParseBundle(have); err == nil && !slices.ContainsFunc(trusted, func(t *x509.Certificate) bool {
 		return slices.ContainsFunc(a.Bundle(), t.Equal)
 	}) {
-		return fmt.Errorf("%w: %s belongs to another authority: choose another directory; "+
-			"if this one has missed a replacement of the authority, delete %s and repeat the command", ErrExists, path, path)
+		return fmt.Errorf("%w: %s belongs to another CA: choose another directory; "+
+			"if this one has missed a replacement of the CA, delete %s and repeat the command", ErrExists, path, path)
 	}
 	return replace(path, bundle, 0o644)
 }

@@ -17,7 +17,7 @@ func validity() certs.Validity { return certs.Validity{Now: time.Now(), For: tim
 func TestIssuesWhatCredentialsLoad(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, Init(dir, "dev", validity()))
-	a, err := Authority(dir)
+	a, err := CA(dir)
 	require.NoError(t, err)
 	node, client := filepath.Join(dir, "n1"), filepath.Join(dir, "client")
 	require.NoError(t, IssueNode(a, node, "n1", []string{"127.0.0.1"}, validity()))
@@ -40,22 +40,22 @@ func TestOverwritesNothing(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, Init(dir, "dev", validity()))
 	require.ErrorIs(t, Init(dir, "dev", validity()), ErrExists)
-	a, err := Authority(dir)
+	a, err := CA(dir)
 	require.NoError(t, err)
 	require.NoError(t, IssueNode(a, dir, "n1", nil, validity()))
 	require.ErrorIs(t, IssueNode(a, dir, "n1", nil, validity()), ErrExists)
 
 	other := t.TempDir()
 	require.NoError(t, Init(other, "dev", validity()))
-	b, err := Authority(other)
+	b, err := CA(other)
 	require.NoError(t, err)
 	err = IssueClient(b, dir, "operator", validity())
 	require.ErrorIs(t, err, ErrExists)
-	assert.Contains(t, err.Error(), "belongs to another authority")
+	assert.Contains(t, err.Error(), "belongs to another CA")
 }
 
-func TestNoAuthoritySaysWhatToDo(t *testing.T) {
-	_, err := Authority(t.TempDir())
+func TestNoCASaysWhatToDo(t *testing.T) {
+	_, err := CA(t.TempDir())
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "to create one: `lockstepd certs init`")
 }

@@ -19,15 +19,15 @@ var ErrNothing = errors.New("nothing to renew")
 type Renewed struct {
 	// Principal is the name in the certificate.
 	Principal string
-	// Issuer is the ID of its authority.
+	// Issuer is the ID of its CA.
 	Issuer   string
 	NotAfter time.Time
 }
 
 // Renew replaces the certificates of a node and of a client in dir, each by one with the same names and a
-// new key, and the certificates of the authorities. It needs only the old certificates, not their keys. It
+// new key, and the certificates of the CAs. It needs only the old certificates, not their keys. It
 // may be repeated, also after it was interrupted. The certificate of a node also gets the names and addresses in hosts.
-func Renew(a *certs.Authority, dir string, validity certs.Validity, hosts ...string) ([]Renewed, error) {
+func Renew(a *certs.CA, dir string, validity certs.Validity, hosts ...string) ([]Renewed, error) {
 	var all []Renewed
 	for _, names := range []files{{NodeFile, NodeKeyFile}, {ClientFile, ClientKeyFile}} {
 		path := filepath.Join(dir, names.cert)
@@ -57,7 +57,7 @@ func Renew(a *certs.Authority, dir string, validity certs.Validity, hosts ...str
 		if err != nil {
 			return all, err
 		}
-		all = append(all, Renewed{Principal: fresh.Subject.CommonName, Issuer: certs.AuthorityID(a.Certificate()), NotAfter: fresh.NotAfter})
+		all = append(all, Renewed{Principal: fresh.Subject.CommonName, Issuer: certs.CAID(a.Certificate()), NotAfter: fresh.NotAfter})
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%w: %s has neither %s nor %s: see `lockstepd certs --help`", ErrNothing, dir, NodeFile, ClientFile)
@@ -66,7 +66,7 @@ func Renew(a *certs.Authority, dir string, validity certs.Validity, hosts ...str
 }
 
 // reissue issues a certificate with the names of an old one.
-func reissue(a *certs.Authority, old *x509.Certificate, added []string, validity certs.Validity) (certs.Pair, error) {
+func reissue(a *certs.CA, old *x509.Certificate, added []string, validity certs.Validity) (certs.Pair, error) {
 	principal, node, err := certs.Identity(old)
 	if err != nil {
 		return certs.Pair{}, err

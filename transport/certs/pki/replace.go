@@ -14,52 +14,52 @@ import (
 	"lockstep/transport/certs"
 )
 
-// The directory of the authorities has the certificates of all of them in CAFile, oldest first. The
-// authority that issues certificates has its key in CAKeyFile, and every other one in a file with its ID.
+// The directory of the CAs has the certificates of all of them in CAFile, oldest first. The
+// CA that issues certificates has its key in CAKeyFile, and every other one in a file with its ID.
 // Each function below writes the files in an order that makes it safe to repeat after an interruption.
 
 const otherKeys = "ca-key-*.pem"
 
-// ErrAuthority is returned for an authority that does not exist or cannot be dropped.
-var ErrAuthority = errors.New("certificate authority")
+// ErrCA is returned for a CA that does not exist or cannot be dropped.
+var ErrCA = errors.New("certificate authority")
 
-// State is the role of an authority.
+// State is the role of a CA.
 type State string
 
-// The states of an authority, in their order.
+// The states of a CA, in their order.
 const (
-	// Next authorities are trusted, but do not issue certificates yet.
+	// Next CAs are trusted, but do not issue certificates yet.
 	Next State = "next"
-	// Issuing is the state of the one authority that issues certificates.
+	// Issuing is the state of the one CA that issues certificates.
 	Issuing State = "issues certificates"
-	// Former authorities have issued certificates that may still be in use.
+	// Former CAs have issued certificates that may still be in use.
 	Former State = "former"
 )
 
-// Listed is an authority of a cluster.
+// Listed is a CA of a cluster.
 type Listed struct {
 	ID, Name string
 	NotAfter time.Time
 	State    State
 }
 
-// List returns the authorities in dir, oldest first.
+// List returns the CAs in dir, oldest first.
 func List(dir string) ([]Listed, error) {
-	a, err := Authority(dir)
+	a, err := CA(dir)
 	if err != nil {
 		return nil, err
 	}
 	return list(a), nil
 }
 
-func list(a *certs.Authority) []Listed {
+func list(a *certs.CA) []Listed {
 	var all []Listed
 	state := Former
 	for _, cert := range a.Bundle() {
 		if cert.Equal(a.Certificate()) {
 			state = Issuing
 		}
-		all = append(all, Listed{ID: certs.AuthorityID(cert), Name: cert.Subject.CommonName, NotAfter: cert.NotAfter, State: state})
+		all = append(all, Listed{ID: certs.CAID(cert), Name: cert.Subject.CommonName, NotAfter: cert.NotAfter, State: state})
 		if state == Issuing {
 			state = Next
 		}
@@ -67,10 +67,10 @@ func list(a *certs.Authority) []Listed {
 	return all
 }
 
-// Add creates the next authority of the same cluster in dir. It does nothing if there are already two. The
-// new authority issues no certificates before Use.
+// Add creates the next CA of the same cluster in dir. It does nothing if there are already two. The
+// new CA issues no certificates before Use.
 func Add(dir string, validity certs.Validity) (added bool, err error) {
-	a, err := Authority(dir)
+	a, err := CA(dir)
 	if err != nil || len(a.Bundle()) > 1 {
 		return false, err
 	}
@@ -78,7 +78,7 @@ func Add(dir string, validity certs.Validity) (added bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	next, err := certs.NewAuthority(cluster, validity)
+	next, err := certs.NewCA(cluster, validity)
 	if err != nil {
 		return false, err
 	}
@@ -92,10 +92,10 @@ func Add(dir string, validity certs.Validity) (added bool, err error) {
 	return true, replace(filepath.Join(dir, CAFile), certs.EncodeBundle(append(a.Bundle(), next.Certificate())), 0o644)
 }
 
-// Use lets the authority with the given ID issue certificates from now on. An empty ID means the newest
-// authority.
+// Use lets the CA with the given ID issue certificates from now on. An empty ID means the newest
+// CA.
 func Use(dir, id string) error {
-	a, err := Authority(dir)
+	a, err := CA(dir)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func Use(dir, id string) error {
 		return nil
 	}
 	if _, err := os.Stat(keyOf(dir, chosen)); err != nil {
-		return fmt.Errorf("%w: the key of %s is needed to issue certificates: %w", ErrAuthority, certs.AuthorityID(chosen), err)
+		return fmt.Errorf("%w: the key of %s is needed to issue certificates: %w", ErrCA, certs.CAID(chosen), err)
 	}
 	current, err := os.ReadFile(filepath.Join(dir, CAKeyFile))
 	if err != nil {
@@ -123,10 +123,10 @@ func Use(dir, id string) error {
 	return os.Rename(keyOf(dir, chosen), filepath.Join(dir, CAKeyFile))
 }
 
-// Drop removes an authority and its key. An empty ID means all former authorities. Drop does nothing if the
-// authority was removed before. It refuses to remove the one that issues certificates.
+// Drop removes a CA and its key. An empty ID means all former CAs. Drop does nothing if the
+// CA was removed before. It refuses to remove the one that issues certificates.
 func Drop(dir, id string) (dropped []string, err error) {
-	a, err := Authority(dir)
+	a, err := CA(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -135,8 +135,8 @@ func Drop(dir, id string) (dropped []string, err error) {
 	for i, cert := range a.Bundle() {
 		switch own := states[i]; {
 		case own.ID == id && own.State == Issuing:
-			return nil, fmt.Errorf("%w: %s issues certificates: let another one do that first, with `lockstepd certs authority use`",
-				ErrAuthority, id)
+			return nil, fmt.Errorf("%w: %s issues certificates: let another one do that first, with `lockstepd certs ca use`",
+				ErrCA, id)
 		case own.ID == id, id == "" && own.State == Former:
 			dropped = append(dropped, own.ID)
 		default:
@@ -151,7 +151,7 @@ func Drop(dir, id string) (dropped []string, err error) {
 	return dropped, forget(dir, kept)
 }
 
-// forget removes the keys of authorities that nobody trusts.
+// forget removes the keys of CAs that nobody trusts.
 func forget(dir string, trusted []*x509.Certificate) error {
 	keys, err := filepath.Glob(filepath.Join(dir, otherKeys))
 	if err != nil {
@@ -166,17 +166,17 @@ func forget(dir string, trusted []*x509.Certificate) error {
 	return errors.Join(errs...)
 }
 
-func find(a *certs.Authority, id string) (*x509.Certificate, error) {
+func find(a *certs.CA, id string) (*x509.Certificate, error) {
 	var ids []string
 	for _, cert := range a.Bundle() {
-		if certs.AuthorityID(cert) == id {
+		if certs.CAID(cert) == id {
 			return cert, nil
 		}
-		ids = append(ids, certs.AuthorityID(cert))
+		ids = append(ids, certs.CAID(cert))
 	}
-	return nil, fmt.Errorf("%w: there is no %q, only %s", ErrAuthority, id, strings.Join(ids, " and "))
+	return nil, fmt.Errorf("%w: there is no %q, only %s", ErrCA, id, strings.Join(ids, " and "))
 }
 
-func keyOf(dir string, authority *x509.Certificate) string {
-	return filepath.Join(dir, strings.Replace(otherKeys, "*", certs.AuthorityID(authority), 1))
+func keyOf(dir string, ca *x509.Certificate) string {
+	return filepath.Join(dir, strings.Replace(otherKeys, "*", certs.CAID(ca), 1))
 }

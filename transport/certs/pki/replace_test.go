@@ -39,15 +39,15 @@ func states(t *testing.T, dir string) (all []State, issuing string) {
 }
 
 // Each step is repeated, as an operator would do who does not know whether it was done.
-func TestReplaceAuthority(t *testing.T) {
+func TestReplaceCA(t *testing.T) {
 	dir := t.TempDir()
 	node := filepath.Join(dir, "n1")
 	require.NoError(t, Init(dir, "dev", validity()))
-	a, err := Authority(dir)
+	a, err := CA(dir)
 	require.NoError(t, err)
 	require.NoError(t, IssueNode(a, node, "n1", []string{"10.0.0.1", "n1.example.org"}, validity()))
 	renew := func() *certs.Credentials {
-		a, err := Authority(dir)
+		a, err := CA(dir)
 		require.NoError(t, err)
 		for range 2 {
 			renewed, err := Renew(a, node, validity())
@@ -73,7 +73,7 @@ func TestReplaceAuthority(t *testing.T) {
 	assert.Equal(t, []State{Issuing, Next}, all)
 	assert.Equal(t, first, issuing)
 	own := renew()
-	assert.Len(t, own.Authorities(), 2)
+	assert.Len(t, own.CAs(), 2)
 	assert.Equal(t, first, own.Issuer)
 
 	require.NoError(t, Use(dir, ""))
@@ -87,7 +87,7 @@ func TestReplaceAuthority(t *testing.T) {
 	assert.Equal(t, second, renew().Issuer)
 
 	_, err = Drop(dir, second)
-	require.ErrorIs(t, err, ErrAuthority, "it issues certificates")
+	require.ErrorIs(t, err, ErrCA, "it issues certificates")
 	dropped, err := Drop(dir, "")
 	require.NoError(t, err)
 	assert.Equal(t, []string{first}, dropped)
@@ -95,14 +95,14 @@ func TestReplaceAuthority(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, dropped)
 	own = renew()
-	assert.Len(t, own.Authorities(), 1)
+	assert.Len(t, own.CAs(), 1)
 	assert.Equal(t, second, own.Issuer)
 	left, err := filepath.Glob(filepath.Join(dir, "ca*"))
 	require.NoError(t, err)
-	assert.Len(t, left, 2, "no key of a former authority stays")
+	assert.Len(t, left, 2, "no key of a former CA stays")
 }
 
-func TestGiveUpTheNextAuthority(t *testing.T) {
+func TestGiveUpTheNextCA(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, Init(dir, "dev", validity()))
 	_, err := Add(dir, validity())
@@ -111,19 +111,19 @@ func TestGiveUpTheNextAuthority(t *testing.T) {
 	require.NoError(t, err)
 	dropped, err := Drop(dir, "")
 	require.NoError(t, err)
-	assert.Empty(t, dropped, "the next authority has not been used yet")
+	assert.Empty(t, dropped, "the next CA has not been used yet")
 	_, err = Drop(dir, listed[1].ID)
 	require.NoError(t, err)
 	all, issuing := states(t, dir)
 	assert.Equal(t, []State{Issuing}, all)
 	assert.Equal(t, listed[0].ID, issuing)
-	require.ErrorIs(t, Use(dir, listed[1].ID), ErrAuthority)
+	require.ErrorIs(t, Use(dir, listed[1].ID), ErrCA)
 }
 
 func TestRenewNeedsACertificate(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, Init(dir, "dev", validity()))
-	a, err := Authority(dir)
+	a, err := CA(dir)
 	require.NoError(t, err)
 	_, err = Renew(a, t.TempDir(), validity())
 	require.ErrorIs(t, err, ErrNothing)
@@ -131,7 +131,7 @@ func TestRenewNeedsACertificate(t *testing.T) {
 	// The folder of another cluster stays as it is.
 	elsewhere := t.TempDir()
 	require.NoError(t, Init(elsewhere, "dev", validity()))
-	b, err := Authority(elsewhere)
+	b, err := CA(elsewhere)
 	require.NoError(t, err)
 	client := t.TempDir()
 	require.NoError(t, IssueClient(b, client, "alice", validity()))

@@ -19,7 +19,7 @@ import (
 // The production transport must pass its contract tests over simulated datagrams, with and without
 // faults.
 func TestContract(t *testing.T) {
-	home, elsewhere := newAuthority(t), newAuthority(t)
+	home, elsewhere := newCA(t), newCA(t)
 	node := home.node(t, transporttest.ServerNode)
 	client := home.client(t, transporttest.ClientPrincipal)
 	stranger := elsewhere.node(t, "mallory")
@@ -89,40 +89,40 @@ func newContractWorld(t *testing.T, settings transporttest.Settings, q simnet.Qu
 // chance returns a seeded random number generator.
 func chance(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
 
-// authority issues credentials for tests.
-type authority struct {
-	*certs.Authority
+// testCA issues credentials for tests.
+type testCA struct {
+	*certs.CA
 	cert []byte
 }
 
-func newAuthority(tb testing.TB) authority {
+func newCA(tb testing.TB) testCA {
 	tb.Helper()
-	a, err := certs.NewAuthority("test", validity())
+	a, err := certs.NewCA("test", validity())
 	require.NoError(tb, err)
 	pair, err := a.Pair()
 	require.NoError(tb, err)
-	return authority{a, pair.Cert}
+	return testCA{a, pair.Cert}
 }
 
 func validity() certs.Validity {
 	return certs.Validity{Now: clockwork.NewRealClock().Now(), For: 1000 * time.Hour}
 }
 
-func (a authority) node(tb testing.TB, id string) *certs.Credentials {
+func (a testCA) node(tb testing.TB, id string) *certs.Credentials {
 	tb.Helper()
 	pair, err := a.IssueNode(id, nil, validity())
 	require.NoError(tb, err)
 	return a.load(tb, pair)
 }
 
-func (a authority) client(tb testing.TB, principal string) *certs.Credentials {
+func (a testCA) client(tb testing.TB, principal string) *certs.Credentials {
 	tb.Helper()
 	pair, err := a.IssueClient(principal, validity())
 	require.NoError(tb, err)
 	return a.load(tb, pair)
 }
 
-func (a authority) load(tb testing.TB, pair certs.Pair) *certs.Credentials {
+func (a testCA) load(tb testing.TB, pair certs.Pair) *certs.Credentials {
 	tb.Helper()
 	credentials, err := certs.Load(a.cert, pair, clockwork.NewRealClock().Now)
 	require.NoError(tb, err)

@@ -34,7 +34,7 @@ func BenchmarkDatagrams(b *testing.B) {
 
 // BenchmarkQUICOverDatagrams measures a small request and its response.
 func BenchmarkQUICOverDatagrams(b *testing.B) {
-	home := newAuthority(b)
+	home := newCA(b)
 	net := datagrams.New(simnet.Deps{Mono: clockwork.NewRealClock(), Rand: chance(1)}, datagrams.DefaultConfig())
 	client, server := net.Host("a"), net.Host("b")
 	listener, err := newNetwork(b, quic.DefaultConfig(), server, home.node(b, "n1")).Listen(":7000")

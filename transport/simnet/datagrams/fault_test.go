@@ -119,19 +119,19 @@ func TestPause(t *testing.T) {
 		for range 30 {
 			w.send(strings.Repeat("x", 100))
 		}
-		answered := make(chan time.Duration, 1)
+		responded := make(chan time.Duration, 1)
 		go func() {
 			w.receive()
 			_, err := w.atB.WriteTo([]byte("answer"), w.atA.LocalAddr())
 			require.NoError(t, err)
-			answered <- w.elapsed()
+			responded <- w.elapsed()
 		}()
 		w.clock.Sleep(time.Minute)
-		require.Empty(t, answered)
+		require.Empty(t, responded)
 		require.EqualValues(t, 20, w.Tally()[simnet.Waited])
 		require.EqualValues(t, 10, w.Tally()[simnet.Dropped], "the socket was full")
 		w.Resume("b")
-		require.Equal(t, time.Minute, <-answered)
+		require.Equal(t, time.Minute, <-responded)
 		require.Len(t, w.drain(), 19)
 	})
 }

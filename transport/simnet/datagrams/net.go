@@ -22,7 +22,7 @@ type Net struct {
 	hosts  map[string]*Host // never iterated, because the order is random
 	byIP   map[netip.Addr]*Host
 	links  map[ends]*link
-	agenda *eventqueue.Agenda[*packet]
+	agenda *eventqueue.Queue[*packet]
 	spare  []*packet // for reuse
 	tally  simnet.Tally
 }

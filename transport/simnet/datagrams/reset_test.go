@@ -25,7 +25,7 @@ type quicPair struct {
 
 func newQUICPair(t *testing.T) *quicPair {
 	t.Helper()
-	home := newAuthority(t)
+	home := newCA(t)
 	net := datagrams.New(simnet.Deps{Mono: clockwork.NewRealClock(), Rand: chance(1)}, datagrams.DefaultConfig())
 	a, b := net.Host("a"), net.Host("b")
 	cfg := quic.DefaultConfig()

@@ -7,8 +7,8 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// Agenda holds scheduled events. Callers of its methods must hold the lock that was passed to New.
-type Agenda[T any] struct {
+// Queue holds scheduled events. Callers of its methods must hold the lock that was passed to New.
+type Queue[T any] struct {
 	mono   clockwork.Clock
 	began  time.Time
 	lock   sync.Locker
@@ -30,23 +30,23 @@ type entry[T any] struct {
 
 // New returns an empty agenda. It calls happen for each event that is due, with lock held. happen
 // may add more events.
-func New[T any](mono clockwork.Clock, lock sync.Locker, happen func(T)) *Agenda[T] {
-	return &Agenda[T]{mono: mono, began: mono.Now(), lock: lock, happen: happen, armed: -1}
+func New[T any](mono clockwork.Clock, lock sync.Locker, happen func(T)) *Queue[T] {
+	return &Queue[T]{mono: mono, began: mono.Now(), lock: lock, happen: happen, armed: -1}
 }
 
 // Now returns the time since the agenda was created.
-func (a *Agenda[T]) Now() time.Duration { return a.mono.Now().Sub(a.began) }
+func (a *Queue[T]) Now() time.Duration { return a.mono.Now().Sub(a.began) }
 
 // Add schedules an event at due, on the time scale of Now. If due has already passed, the event
 // happens soon after the lock is released, or at the next Settle.
-func (a *Agenda[T]) Add(due time.Duration, what T) {
+func (a *Queue[T]) Add(due time.Duration, what T) {
 	a.sequence++
 	a.push(entry[T]{due, a.sequence, what})
 	a.arm()
 }
 
 // Settle runs all events that are due.
-func (a *Agenda[T]) Settle() {
+func (a *Queue[T]) Settle() {
 	for now := a.Now(); len(a.heap) > 0; {
 		if a.heap[0].due > now {
 			now = a.Now()
@@ -60,7 +60,7 @@ func (a *Agenda[T]) Settle() {
 }
 
 // arm sets the timer for the earliest event.
-func (a *Agenda[T]) arm() {
+func (a *Queue[T]) arm() {
 	if len(a.heap) == 0 {
 		return
 	}
@@ -86,7 +86,7 @@ func (a *Agenda[T]) arm() {
 	}
 }
 
-func (a *Agenda[T]) fire() {
+func (a *Queue[T]) fire() {
 	a.lock.Lock()
 	defer a.lock.Unlock()
 	a.armed = -1
@@ -97,7 +97,7 @@ func (e *entry[T]) before(f *entry[T]) bool {
 	return e.due < f.due || e.due == f.due && e.sequence < f.sequence
 }
 
-func (a *Agenda[T]) push(e entry[T]) {
+func (a *Queue[T]) push(e entry[T]) {
 	a.heap = append(a.heap, e)
 	for i := len(a.heap) - 1; i > 0; {
 		above := (i - 1) / 2
@@ -109,7 +109,7 @@ func (a *Agenda[T]) push(e entry[T]) {
 	}
 }
 
-func (a *Agenda[T]) pop() T {
+func (a *Queue[T]) pop() T {
 	top, last := a.heap[0].what, len(a.heap)-1
 	a.heap[0], a.heap[last] = a.heap[last], entry[T]{}
 	a.heap = a.heap[:last]

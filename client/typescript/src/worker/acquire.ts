@@ -1,7 +1,7 @@
 // Obtains locks in a session, and decides which requests share an owner there.
 
 import { HOLD_FACTOR, left, now, span } from "../clock.js";
-import { DeadlockError, type LockstepError, NotAcquiredError, RefusedError, UnavailableError } from "../errors.js";
+import { DeadlockError, type LockstepError, NotAcquiredError, RejectedError, UnavailableError } from "../errors.js";
 import type { Terms } from "../protocol.js";
 import { Claim } from "./claim.js";
 import type { Core } from "./core.js";
@@ -68,7 +68,7 @@ export class SessionClaim extends Claim {
 
   protected override waitDeadline(): number {
     const deadline = super.waitDeadline();
-    if (!this.session || this.holding.queued || this.target.refusal) return deadline;
+    if (!this.session || this.holding.queued || this.target.rejection) return deadline;
     // It may be behind thousands of other requests of this process.
     return Math.max(deadline, Math.min(this.session.answeredAt + 1000, deadline + this.core.settings.timeoutMs));
   }
@@ -123,7 +123,7 @@ export class SessionClaim extends Claim {
       if (!related.length && this.target.isOutdated()) return false;
       throw this.#hidesDeadlock(foreign);
     }
-    if (this.#attemptBegan === this.began) this.core.refuseInOutage(this.target.link, this.terms);
+    if (this.#attemptBegan === this.began) this.core.rejectInOutage(this.target.link, this.terms);
     const owner = this.#chooseOwner(related);
     if (!this.#isFree(owner)) {
       await this.#awaitTurn(owner);
@@ -131,7 +131,7 @@ export class SessionClaim extends Claim {
     }
     const { ttlMs } = owner.session;
     if ((this.terms.marginMs ?? 0) > ttlMs / 2) {
-      throw new RefusedError(`the margin exceeds half of the TTL of the outer lock, which is ${ttlMs} ms: lengthen that`, "invalid");
+      throw new RejectedError(`the margin exceeds half of the TTL of the outer lock, which is ${ttlMs} ms: lengthen that`, "invalid");
     }
     const holding = new Holding(this.terms.paths, owner.number);
     this.#join(owner, holding);
@@ -158,19 +158,19 @@ export class SessionClaim extends Claim {
     return this.#confirm(owner.session);
   }
 
-  #hidesDeadlock(outer: Claim): RefusedError {
+  #hidesDeadlock(outer: Claim): RejectedError {
     const where = `this call runs under ${outer.terms.paths[0]} of cluster ${outer.target.link.cluster}`;
     const why = `no cluster would see a deadlock with cluster ${this.target.link.cluster}`;
-    return new RefusedError(`${where}, and ${why}: limit it with waitMs`, "apart");
+    return new RejectedError(`${where}, and ${why}: limit it with waitMs`, "cross_shard");
   }
 
-  async #followMove(refusal: LockstepError, related: SessionClaim[]): Promise<void> {
-    if (refusal.reason === "moved" && related.length && this.terms.paths.length > 1) {
-      throw new RefusedError("the locks belong to different clusters: request them one by one", "apart");
+  async #followMove(rejection: LockstepError, related: SessionClaim[]): Promise<void> {
+    if (rejection.reason === "moved" && related.length && this.terms.paths.length > 1) {
+      throw new RejectedError("the locks belong to different clusters: request them one by one", "cross_shard");
     }
     this.#attemptBegan = now();
     await this.giveBack();
-    await this.target.redirect(refusal);
+    await this.target.redirect(rejection);
   }
 
   /** Withdraws the request in the background, because its cluster may never answer. Nobody else uses the owner. */
@@ -325,7 +325,7 @@ export class SessionClaim extends Claim {
   }
 
   async #report(waits: string): Promise<void> {
-    const moving = this.target.refusal && !this.holding.queued;
+    const moving = this.target.rejection && !this.holding.queued;
     this.target.link.log("warn", waits + (moving ? `; ${this.target.unavailable().message}` : await this.#nameHolders(2000)));
   }
 

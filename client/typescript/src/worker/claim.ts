@@ -79,7 +79,7 @@ export abstract class Claim {
       });
       if (!this.wanted()) throw new LockstepError("the request was withdrawn");
       this.granted = true;
-      this.target.refusal = undefined;
+      this.target.rejection = undefined;
     } catch (error) {
       void this.end();
       if (!(error instanceof LockstepError)) throw error;
@@ -111,7 +111,7 @@ export abstract class Claim {
   setValue(data: string, untilReleased: boolean, wanted: Wanted): Promise<bigint> {
     const { path, token } = this.holding.names(this.terms.paths[0]!);
     const session = this.session ?? this.core.session(this.target.link);
-    return setValue(session, { path, token, data, goesWithGrant: untilReleased && !!data }, wanted);
+    return setValue(session, { path, token, data, ephemeral: untilReleased && !!data }, wanted);
   }
 
   async #end(): Promise<boolean> {

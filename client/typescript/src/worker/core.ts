@@ -2,7 +2,7 @@
 
 import { budget } from "../budget.js";
 import { left, now } from "../clock.js";
-import { RefusedError, UnavailableError } from "../errors.js";
+import { RejectedError, UnavailableError } from "../errors.js";
 import { type Message, RELEASE_PATIENCE_MS, type Requests, type Settings, type Terms } from "../protocol.js";
 import { SessionClaim } from "./acquire.js";
 import type { Claim } from "./claim.js";
@@ -56,7 +56,7 @@ export class Core implements Handlers {
   }
 
   /** Throws an UnavailableError for a request with a limit while the circuit breaker is open. */
-  refuseInOutage(link: Link, { waitMs }: Terms): void {
+  rejectInOutage(link: Link, { waitMs }: Terms): void {
     if (waitMs === Infinity || !this.settings.circuitBreaker || !link.breaker.isOpen) return;
     throw new UnavailableError(`the service is down, and the circuit breaker is open: ${link.unavailable().message}`, "circuit_open");
   }
@@ -90,7 +90,7 @@ export class Core implements Handlers {
 
   async acquireLease(id: number, terms: Terms) {
     const claim = terms.locks ? new PermitRequest(this, id, terms) : new LeaseRequest(this, id, terms);
-    this.refuseInOutage(claim.target.link, terms);
+    this.rejectInOutage(claim.target.link, terms);
     const path = terms.paths[0]!;
     await claim.begin();
     return { path, ...claim.holding.fences.get(path)!, secret: claim.secret };
@@ -171,7 +171,7 @@ export class Core implements Handlers {
 
   async #whileHeld<T>(of: number, request: (claim: Claim, wanted: Wanted) => Promise<T>): Promise<T> {
     const claim = this.claims.get(of);
-    if (!claim?.wanted()) throw new RefusedError("the lock has ended", "not_holder");
+    if (!claim?.wanted()) throw new RejectedError("the lock has ended", "not_holder");
     return this.#inTime(claim.target, (wanted) => request(claim, () => wanted() && claim.wanted() && claim.timeLeft() > 0));
   }
 

@@ -31,17 +31,17 @@ const BY_REASON: Record<string, typeof errors.LockstepError> = {
   deadlock: errors.DeadlockError,
   died: errors.DeadlockError,
   version: errors.ValueChangedError,
-  moved: errors.RefusedError,
-  moving: errors.RefusedError,
+  moved: errors.RejectedError,
+  moving: errors.RejectedError,
 };
 const BY_CODE: Record<string, typeof errors.LockstepError> = {
   unauthenticated: errors.DeniedError,
   permission_denied: errors.DeniedError,
   aborted: errors.NotAcquiredError,
   resource_exhausted: errors.ExhaustedError,
-  invalid_argument: errors.RefusedError,
-  failed_precondition: errors.RefusedError,
-  not_found: errors.RefusedError,
+  invalid_argument: errors.RejectedError,
+  failed_precondition: errors.RejectedError,
+  not_found: errors.RejectedError,
 };
 
 /** Returns the error for a code of the Connect protocol. */
@@ -161,7 +161,7 @@ export class Connections {
     }, TICK_MS);
     try {
       const response = await new Promise<IncomingMessage>((resolve, reject) => sent.on("error", reject).on("response", resolve).end(body));
-      if (response.statusCode !== 200) throw await refusal(response);
+      if (response.statusCode !== 200) throw await rejection(response);
       for await (const part of response) {
         silentMs = -Infinity;
         yield part;
@@ -183,7 +183,7 @@ export class Connections {
   }
 }
 
-async function refusal(response: IncomingMessage): Promise<Error> {
+async function rejection(response: IncomingMessage): Promise<Error> {
   let text = "";
   for await (const part of response.setEncoding("utf8")) text = (text + part).slice(0, 1 << 20);
   const reason = response.headers["lockstep-reason"];

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { SecureContext } from "node:tls";
 import { splitAddress } from "../address.js";
 import { now } from "../clock.js";
-import { ConfigError, DeniedError, LockstepError, RefusedError, UnavailableError } from "../errors.js";
+import { ConfigError, DeniedError, LockstepError, RejectedError, UnavailableError } from "../errors.js";
 import type { Config, Logger } from "../types.js";
 import { Breaker } from "./breaker.js";
 import { certificates, CONNECTIONS, Connections, type Exchange, type Json } from "./http.js";
@@ -115,7 +115,7 @@ export class Link {
     for (const node of this.#nodes) node.closeAll();
   }
 
-  /** Repeats a request until it is answered or refused. It throws an UnavailableError once the answer is no longer wanted. */
+  /** Repeats a request until it is answered or rejected. It throws an UnavailableError once the answer is no longer wanted. */
   async call(method: string, body: Json, wanted: Wanted, session?: string): Promise<Json> {
     for (let tries = 1; wanted() && !this.#closed; tries++) {
       try {
@@ -206,7 +206,7 @@ export class Link {
   }
 
   #failed(node: Node, error: Error): Error {
-    if (error instanceof RefusedError) return error;
+    if (error instanceof RejectedError) return error;
     if (node !== this.#node) return this.unavailable();
     node.failure = error;
     // If the principal is only beyond its quota, a search would use that up, too.

@@ -32,7 +32,7 @@ export async function explain(link: Link, path: string, wanted: Wanted): Promise
 export async function nameHolders(link: Link, paths: string[], isOwn: (session: string) => boolean, wanted: Wanted): Promise<string> {
   for (const path of [...paths.slice(0, 4), paths[0]!.replace(/\/[^/]*$/, "")]) {
     const { lock, waiters, party } = await explanation(link, path, 1, wanted);
-    const grant = lock.holders?.[0] ?? waiters[0]?.inTheWay?.find((one: Json) => one.holder)?.holder;
+    const grant = lock.holders?.[0] ?? waiters[0]?.blockers?.find((one: Json) => one.holder)?.holder;
     if (!grant) continue;
     const { ms, label } = party(grant);
     const own = isOwn(grant.session) ? ", which is this process" : "";

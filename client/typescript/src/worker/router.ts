@@ -15,7 +15,7 @@ const PAUSE_STEP_MS = 30;
 const MAX_PAUSE_MS = 500;
 const REMOVED = 2;
 
-/** After such a refusal, a request has had no effect, and is made again. */
+/** After such a rejection, a request has had no effect, and is made again. */
 export const isMove = (error: unknown): error is LockstepError => ["moved", "moving"].includes(reasonOf(error));
 
 export const pause = (tries: number) => sleep(Math.min(PAUSE_STEP_MS * tries, MAX_PAUSE_MS) * (0.5 + Math.random() / 2));
@@ -108,7 +108,7 @@ export class Router implements Listener {
 export class Target {
   link: Link;
   /** Why the call has had to pause, if it has. */
-  refusal?: LockstepError;
+  rejection?: LockstepError;
   #redirected = false;
   #pauses = 0;
 
@@ -129,21 +129,21 @@ export class Target {
   }
 
   unavailable(): UnavailableError {
-    if (!this.refusal || this.link.breaker.isSuspicious) return this.link.unavailable();
-    if (this.refusal.reason === "moving") return new UnavailableError(this.refusal.message, "moving");
+    if (!this.rejection || this.link.breaker.isSuspicious) return this.link.unavailable();
+    if (this.rejection.reason === "moving") return new UnavailableError(this.rejection.message, "moving");
     return new UnavailableError("no cluster serves the path at the moment: if that lasts, run `lockstep routes sync`", "moving");
   }
 
   /** Returns when the call should be made again. At the end of a move, two clusters name each other for a moment. */
-  async redirect(refusal: LockstepError): Promise<void> {
+  async redirect(rejection: LockstepError): Promise<void> {
     const again = this.#redirected;
-    this.#redirected = refusal.reason === "moved";
-    if (refusal.reason === "moved") {
-      this.link.log("debug", `${this.path} has moved: ${refusal.message}`);
+    this.#redirected = rejection.reason === "moved";
+    if (rejection.reason === "moved") {
+      this.link.log("debug", `${this.path} has moved: ${rejection.message}`);
       if (!this.isOutdated()) await this.router.fetch(this.link, { replace: true });
       if (this.isOutdated() && !again) return;
     }
-    this.refusal = refusal;
+    this.rejection = rejection;
     this.#pauses++;
     if (this.#pauses > 2) this.router.askAround(this.link); // the cluster may have lost its table
     await pause(this.#pauses);

@@ -2,7 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import { HOLD_FACTOR, left, now, type Span, span } from "../clock.js";
-import { ConfigError, DeniedError, LockstepError, RefusedError, UnavailableError } from "../errors.js";
+import { ConfigError, DeniedError, LockstepError, RejectedError, UnavailableError } from "../errors.js";
 import type { Message, Settings } from "../protocol.js";
 import type { Holding } from "./holding.js";
 import { CONNECTIONS, errorFor, type Json } from "./http.js";
@@ -14,15 +14,15 @@ const GRACE = 0.05; // of the TTL; clocks that are off by 1 % need 2 %
 const KEEPALIVE_MS = 500;
 const MAX_HEARTBEAT_INTERVAL_MS = 10_000;
 const TICK_MS = 250; // timers do not notice that the machine was suspended
-const GONE = ["session_unknown", "session_expired", "not_yours"];
+const GONE = ["session_unknown", "session_expired", "wrong_credential"];
 const WAIT_ENDS: Record<string, [string, string, string]> = {
   wait_timed_out: ["aborted", "others held the lock until the wait was over", "timed_out"],
   deadlock: ["aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"],
   wounded: ["aborted", "an older request needs the lock first: release your locks, then try again", "deadlock"],
-  forbidden: ["permission_denied", "your principal has lost the right to acquire it", "forbidden"],
+  forbidden: ["permission_denied", "your principal has lost the permission to acquire it", "forbidden"],
 };
 
-/** Turns END_REASON_HOLD_ENDED into hold_ended. */
+/** Turns END_REASON_HOLD_EXPIRED into hold_expired. */
 export const word = (name = "") => name.split("_").slice(2).join("_").toLowerCase();
 
 export const nanoseconds = (ms: number) => Math.round(ms * 1e6);
@@ -53,7 +53,7 @@ export class Session {
   readonly #asking = new Map<number, Holding>();
   /** By token. */
   readonly #grants = new Map<string, Holding>();
-  #refusal?: unknown;
+  #rejection?: unknown;
   #header = "";
   #stream = new AbortController();
   #position: Json = {};
@@ -79,7 +79,7 @@ export class Session {
   }
 
   /**
-   * Has a request take effect at most once. It throws an UnavailableError if the session is over, or if the answer is no longer
+   * Has a request take effect at most once. It throws an UnavailableError if the session is over, or if the response is no longer
    * wanted. A later request then cancels this one.
    */
   send(method: string, body: Json, wanted: Wanted): Promise<Json> {
@@ -109,8 +109,8 @@ export class Session {
     if (!holding.sequence) holding.settle(); // it was never sent
     while (!holding.settled && !holding.queued) await holding.changed.wait();
     if (!holding.settled) {
-      const answer = await this.#insist("LockService/Cancel", { target: holding.sequence });
-      if (answer?.cancelled?.outcome === "OUTCOME_WITHDRAWN") this.#settle(holding); // otherwise the events tell how the wait has ended
+      const response = await this.#insist("LockService/Cancel", { target: holding.sequence });
+      if (response?.cancelled?.outcome === "OUTCOME_WITHDRAWN") this.#settle(holding); // otherwise the events tell how the wait has ended
     }
     while (!holding.settled) await holding.changed.wait();
     for (const path of holding.fences.keys()) {
@@ -133,7 +133,7 @@ export class Session {
   #numbered<T>(turn: "ordinary" | "urgent", wanted: Wanted, send: (header: Json) => Promise<T>): Promise<T> {
     return this.#turns[turn].run(async () => {
       while (!this.over && (!this.#header || this.#sequence - this.#acknowledged() >= WINDOW)) await this.#changed.wait();
-      if (this.over) throw this.#refusal ?? new UnavailableError("the session has ended");
+      if (this.over) throw this.#rejection ?? new UnavailableError("the session has ended");
       if (!wanted()) throw this.link.unavailable();
       const sequence = ++this.#sequence;
       this.#unanswered.add(sequence);
@@ -145,13 +145,13 @@ export class Session {
     });
   }
 
-  /** Sends a request that is harmless to repeat, even if the credentials fail for a while. It returns null for a refusal. */
+  /** Sends a request that is harmless to repeat, even if the credentials fail for a while. It returns null for a rejection. */
   async #insist(method: string, body: Json): Promise<Json> {
     while (!this.over) {
       try {
         return await this.#numbered("urgent", always, (header) => this.call(method, { ...body, header }, always));
       } catch (error) {
-        if (error instanceof RefusedError && !(error instanceof DeniedError)) return null;
+        if (error instanceof RejectedError && !(error instanceof DeniedError)) return null;
         if (!this.over) await this.#ended.wait(1000);
       }
     }
@@ -198,7 +198,7 @@ export class Session {
     this.over = true;
     for (const holding of this.holdings) {
       holding.end("its session has ended", "session_expired");
-      this.#settle(holding, this.#refusal);
+      this.#settle(holding, this.#rejection);
     }
     this.#heartbeat = undefined;
     this.validity = span();
@@ -223,7 +223,7 @@ export class Session {
       this.link.log("debug", `opened session ${session} with a TTL of ${this.ttlMs} ms`);
       this.#header = `${session}.${secret.toString("hex")}`;
     } catch (error) {
-      if (!(error instanceof UnavailableError)) this.#refusal = error;
+      if (!(error instanceof UnavailableError)) this.#rejection = error;
       this.#expire();
     }
     if (this.over) return;
@@ -287,10 +287,10 @@ export class Session {
     }
   }
 
-  #apply({ answer, sessionState, sessionEvents }: Json): void {
-    if (answer) {
-      this.#applyAnswer(answer);
-      this.#advance(Object.values<Json>(answer).find((body) => body.position)?.position);
+  #apply({ response, sessionState, sessionEvents }: Json): void {
+    if (response) {
+      this.#applyResponse(response);
+      this.#advance(Object.values<Json>(response).find((body) => body.position)?.position);
     }
     if (sessionState) {
       this.#applyState(sessionState);
@@ -302,9 +302,9 @@ export class Session {
     }
   }
 
-  #applyAnswer({ sequence, refusal, granted }: Json): void {
+  #applyResponse({ sequence, rejection, granted }: Json): void {
     const holding = this.#asking.get(Number(sequence));
-    if (!holding || refusal) return; // the response to the request tells a refusal
+    if (!holding || rejection) return; // the response to the request tells a rejection
     this.#answered(holding.sequence);
     if (!granted) {
       holding.queued = true;
@@ -338,7 +338,7 @@ export class Session {
   /** Makes up for all that the client has missed without a stream. */
   #applyState(state: Json): void {
     if (state.session.state === "SESSION_STATE_KIND_EXPIRED") return this.#expire();
-    for (const answer of state.answers ?? []) this.#applyAnswer(answer);
+    for (const response of state.responses ?? []) this.#applyResponse(response);
     const grants = new Map<string, Json>(state.grants?.map(({ grant }: Json) => [grant.token, grant]));
     for (const outcome of state.ended ?? []) {
       const holding = this.#asking.get(Number(outcome.sequence));

@@ -12,7 +12,7 @@ import type { Signal } from "./signal.js";
 const CONFIRM_MS = 3000; // the link checks the epoch after a shorter silence
 const REOPEN_AFTER_MS = 6000;
 const MAX_BUFFER = 4096;
-const REFUSALS: Record<string, string> = { invalid: "invalid_argument", forbidden: "permission_denied", quota: "resource_exhausted" };
+const REJECTIONS: Record<string, string> = { invalid: "invalid_argument", forbidden: "permission_denied", quota: "resource_exhausted" };
 
 export function eventOf(kind: string, of: Json): LockEvent {
   return { kind, path: of.path ?? "", token: BigInt(of.token ?? of.holders?.[0].token ?? 0), value: valueOf(of), reason: word(of.reason) };
@@ -207,7 +207,7 @@ class Subscription {
 
   #end(ended: Json): void {
     const reason = ended.reason.slice("REASON_".length).toLowerCase();
-    if (reason !== "history_gone") throw errorFor(REFUSALS[reason], ended.detail, reason);
+    if (reason !== "history_gone") throw errorFor(REJECTIONS[reason], ended.detail, reason);
     for (const reader of this.readers) if (reader.after < packed(ended.oldest)) reader.after = 0n;
   }
 }

@@ -1,13 +1,13 @@
 rules:
   - principal: ops
     path: /
-    rights: admin
+    permissions: admin
   - principal: team-a
     path: /team-a
-    rights: admin
+    permissions: admin
   - principal: team-a
     path: /team-a/builds
-    rights: acquire,value
+    permissions: acquire,value
 quotas:
   - principal: "*"
     sessions: 1000

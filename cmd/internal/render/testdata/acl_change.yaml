@@ -3,7 +3,7 @@ added: []
 removed:
   - principal: team-a
     path: /team-a
-    rights: admin
+    permissions: admin
 losses:
   - principal: team-a
     held:

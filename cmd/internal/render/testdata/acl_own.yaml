@@ -1,7 +1,7 @@
 rules:
   - principal: team-a
     path: /team-a
-    rights: admin
+    permissions: admin
 quotas: []
 revoked: []
 version: 0

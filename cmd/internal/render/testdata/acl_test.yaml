@@ -1,8 +1,8 @@
 principal: team-a
-right: value
+permission: value
 path: /team-a/1
 allowed: true
 rule:
   principal: team-a
   path: /team-a
-  rights: admin
+  permissions: admin

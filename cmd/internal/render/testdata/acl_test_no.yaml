@@ -1,4 +1,4 @@
 principal: team-b
-right: value
+permission: value
 path: /team-a/1
 allowed: false

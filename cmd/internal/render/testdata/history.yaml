@@ -29,7 +29,7 @@ records:
     index: 90
     n: 1
   - time: "2026-03-01T10:00:00Z"
-    action: connection-refused
+    action: connection-rejected
     host: 192.0.2.7:5000
     reason: unknown authority
     lost: 3
@@ -53,7 +53,7 @@ missing:
     since: "2026-03-01T09:00:00Z"
   - from_start: false
     until: "2026-03-01T11:00:00Z"
-    of: refused
+    of: rejected
     since: "2026-03-01T09:00:00Z"
 nodes:
   - node: n1

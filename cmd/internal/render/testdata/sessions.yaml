@@ -14,7 +14,7 @@ sessions:
     principal: operator
     ttl_ns: 3600000000000
     grace_ns: 1440000000000
-    silence_ns: 900000000000
+    unresponsive_ns: 900000000000
     grants: 0
     waiters: 1
     opened: "0.0"

@@ -81,8 +81,8 @@ locks:
     waiter: (polling)
     attempts:
       granted: 9
-      refused: 91
-      refused_since_ns: 1
+      rejected: 91
+      rejected_since_ns: 1
     holders: 1
     held_ns: 75000000000
     holder: build@host:1234
@@ -106,7 +106,7 @@ sessions:
     principal: operator
     grants: 0
     waiters: 1
-    silence_ns: 900000000000
+    unresponsive_ns: 900000000000
     requests_per_second: 0
 principals:
   - principal: ci

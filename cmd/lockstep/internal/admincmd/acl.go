@@ -22,9 +22,9 @@ import (
 )
 
 var (
-	// errLosses is returned for a change that takes away rights which are in use.
+	// errLosses is returned for a change that takes away permissions which are in use.
 	errLosses error = &cli.Error{
-		Text: "this takes away rights that are in use, so nothing was changed",
+		Text: "this takes away permissions that are in use, so nothing was changed",
 		Code: cli.ExitNotAcquired,
 		Hint: "repeat the command with --yes to make the change anyway",
 	}
@@ -35,25 +35,26 @@ var (
 		Hint: "to keep them revoked, add them to the file, as lockstep acl -o yaml prints them; otherwise add --yes",
 	}
 	// errFirstRule is returned for a first rule that would leave the cluster without an operator.
-	errFirstRule error = &cli.Error{Text: "this would be the first rule, and would leave nobody able to change rights", Code: cli.ExitUsage}
+	errFirstRule error = &cli.Error{Text: "this would be the first rule, and would leave nobody able to change permissions",
+		Code: cli.ExitUsage}
 )
 
-const rightsHelp = `
+const permissionsHelp = `
 
-RIGHTS is one or more of these, separated by commas:
+PERMISSIONS is one or more of these, separated by commas:
   read     list, explain and watch locks
-  acquire  acquire and convert locks; releasing needs no right
+  acquire  acquire and convert locks; releasing needs no permission
   value    write the values of locks
   force    take locks away from others
-  admin    everything, and the policy of the namespace; at / also members, rights and quotas
-Every right includes read.`
+  admin    everything, and the policy of the namespace; at / also members, permissions and quotas
+Every permission includes read.`
 
 func aclCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "acl",
-		SuggestFor: []string{"rights", "permissions", "auth"},
+		SuggestFor: []string{"permissions", "permissions", "auth"},
 		Short:      "Show or change which clients may do what",
-		Long: `Shows which principals have which rights. A principal is the name in a client's certificate.
+		Long: `Shows which principals have which permissions. A principal is the name in a client's certificate.
 
 Without rules, every client may use every lock, and the option operators of the nodes says who may
 set the first rule. Once a rule exists, clients may do only what a
@@ -63,7 +64,7 @@ it. If you are not an operator, you see only the rules that apply to you.`,
   lockstep acl allow team-a /team-a       # team-a owns the namespace /team-a
   lockstep acl test team-b acquire /team-a/deploy
   lockstep acl usage                      # who uses how much
-  lockstep acl -o yaml > rights.yaml; vi rights.yaml; lockstep acl load rights.yaml --dry-run`,
+  lockstep acl -o yaml > permissions.yaml; vi permissions.yaml; lockstep acl load permissions.yaml --dry-run`,
 		Args: cmdline.NoSubcommand,
 	}
 	listACL(conn, out, cmd)
@@ -99,53 +100,54 @@ type aclFlags struct {
 
 func addACLFlags(cmd *cobra.Command) *aclFlags {
 	f := &aclFlags{format: render.OutputFlag(cmd)}
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change and who would lose rights, without changing anything")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "change it even if that takes away rights that are in use, or your own operator rights")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change and who would lose permissions, without changing anything")
+	cmd.Flags().BoolVar(&f.yes, "yes", false,
+		"change it even if that takes away permissions that are in use, or your own operator permissions")
 	return f
 }
 
 const lossHelp = `
 
-If the change takes away a right that is in use, the command says so and needs --yes.
+If the change takes away a permission that is in use, the command says so and needs --yes.
 Holders then keep their locks until they release them, and waiting requests end with an error.
 To take a lock away at once: lockstep release PATH --force.`
 
 func allowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:        "allow PRINCIPAL PATH [RIGHTS]",
+		Use:        "allow PRINCIPAL PATH [PERMISSIONS]",
 		SuggestFor: []string{"add", "grant", "set"},
-		Short:      "Give rights to a client",
-		Long: `Gives rights to a principal, at PATH and everywhere below it, in addition to its existing rights.
+		Short:      "Give permissions to a client",
+		Long: `Gives permissions to a principal, at PATH and everywhere below it, in addition to its existing permissions.
 The default is admin, so that a team owns its namespace. A * at the end of PRINCIPAL matches any
-suffix, and * alone matches every client.` + rightsHelp + `
+suffix, and * alone matches every client.` + permissionsHelp + `
 
 The first rule must name an operator, because from then on all others may do only what rules
 allow. To prepare all rules first and set them at once: lockstep acl load --help.`,
 		Example: `  lockstep acl allow ops / admin
   lockstep acl allow team-a /team-a
   lockstep acl allow 'ci-*' /builds acquire,value`,
-		Args: cli.MinArgs(2, "PRINCIPAL", "PATH or /", "RIGHTS"),
+		Args: cli.MinArgs(2, "PRINCIPAL", "PATH or /", "PERMISSIONS"),
 	}
 	flags := addACLFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		rule := admin.AccessRule{Principal: args[0], Path: args[1], Rights: admin.RightAdmin}
+		rule := admin.AccessRule{Principal: args[0], Path: args[1], Permissions: admin.PermissionAdmin}
 		if err := checkRulePath(cmd, rule.Path); err != nil {
 			return err
 		}
 		switch {
 		case len(args) == 3:
 			var err error
-			rule.Rights, err = admin.ParseRights(args[2])
+			rule.Permissions, err = admin.ParsePermissions(args[2])
 			if err != nil {
 				return cli.Usagef("lockstep acl allow: %w", err)
 			}
 		case rule.Path == "/":
-			return cli.Usagef("lockstep acl allow: RIGHTS is missing: at /, say what %q may do everywhere, for example read; "+
+			return cli.Usagef("lockstep acl allow: PERMISSIONS is missing: at /, say what %q may do everywhere, for example read; "+
 				"admin makes it an operator",
 				rule.Principal)
 		}
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
-			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Rights&admin.RightAdmin == 0) {
+			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Permissions&admin.PermissionAdmin == 0) {
 				return admin.ACL{}, fmt.Errorf("%w; first name an operator, such as yourself: lockstep acl allow %s / admin",
 					errFirstRule, prose.ShellQuote(now.Principal))
 			}
@@ -159,7 +161,7 @@ func disallowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "remove PRINCIPAL [PATH]",
 		SuggestFor: []string{"delete", "deny", "disallow", "rm"},
-		Short:      "Take rights away from a client",
+		Short:      "Take permissions away from a client",
 		Long: `Removes the rule for a principal at PATH, or all its rules. PRINCIPAL is written as "lockstep acl"
 shows it.` + lossHelp,
 		Example: `  lockstep acl remove team-a /shared --dry-run
@@ -189,20 +191,20 @@ func testACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:        "test PRINCIPAL RIGHT PATH",
 		SuggestFor: []string{"can", "check", "can-i"},
 		Short:      "Check whether a client may do something, and by which rule",
-		Long: `Checks whether a principal has a right at PATH, and which rule gives it. With --file, it uses the
-rules in a file and needs no cluster.` + rightsHelp + `
+		Long: `Checks whether a principal has a permission at PATH, and which rule gives it. With --file, it uses the
+rules in a file and needs no cluster.` + permissionsHelp + `
 
-Exit codes: 0 the principal has the right; 77 it does not.`,
+Exit codes: 0 the principal has the permission; 77 it does not.`,
 		Example: `  lockstep acl test team-a acquire /team-a/deploy
-  lockstep acl test team-a force /team-b/x --file rights.yaml`,
+  lockstep acl test team-a force /team-b/x --file permissions.yaml`,
 		Args: cli.ExactArgs("PRINCIPAL", "RIGHT", "PATH or /"),
 	}
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.Flags().StringVar(&file, "file", "", "test the rules of this `file`, in the format of \"lockstep acl -o yaml\"")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		right, err := admin.ParseRights(args[1])
+		permission, err := admin.ParsePermissions(args[1])
 		if err == nil && strings.Contains(args[1], ",") {
-			err = errors.New("test one right at a time")
+			err = errors.New("test one permission at a time")
 		}
 		if err != nil {
 			return cli.Usagef("lockstep acl test: %w", err)
@@ -215,7 +217,7 @@ Exit codes: 0 the principal has the right; 77 it does not.`,
 			if err != nil {
 				return err
 			}
-			return testACL(out, *read.Format, list, args[0], right, args[2])
+			return testACL(out, *read.Format, list, args[0], permission, args[2])
 		}
 		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			now, err := admin.New(c).Access(ctx, read.Options()...)
@@ -224,20 +226,20 @@ Exit codes: 0 the principal has the right; 77 it does not.`,
 			}
 			if !now.Operator && now.Principal != args[0] {
 				return &client.Error{
-					Op: "test the rights of " + args[0], Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
-					Detail: fmt.Sprintf("%q is not an operator, and can only test its own rights", now.Principal),
+					Op: "test the permissions of " + args[0], Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
+					Detail: fmt.Sprintf("%q is not an operator, and can only test its own permissions", now.Principal),
 				}
 			}
-			return testACL(out, *read.Format, now.ACL, args[0], right, args[2])
+			return testACL(out, *read.Format, now.ACL, args[0], permission, args[2])
 		})
 	}
 	return cmd
 }
 
-func testACL(out cli.Output, format render.Format, list admin.ACL, principal string, right admin.Rights, path string) error {
-	by, allowed := acledit.May(list, principal, right, path)
+func testACL(out cli.Output, format render.Format, list admin.ACL, principal string, permission admin.Permissions, path string) error {
+	by, allowed := acledit.May(list, principal, permission, path)
 	if err := render.WriteAccessTest(out.Stdout, format,
-		render.AccessTest{Principal: principal, Right: right, Path: path, Allowed: allowed, Rule: by}); err != nil {
+		render.AccessTest{Principal: principal, Permission: permission, Path: path, Allowed: allowed, Rule: by}); err != nil {
 		return err
 	}
 	if !allowed {
@@ -258,9 +260,9 @@ affected.
 
 A file without rules opens every lock to every client again, and needs --yes. So does a file without
 a revocation that the cluster has, because it accepts these certificates again.` + lossHelp,
-		Example: `  lockstep acl -o yaml > rights.yaml
-  lockstep acl load rights.yaml --dry-run
-  lockstep acl load rights.yaml`,
+		Example: `  lockstep acl -o yaml > permissions.yaml
+  lockstep acl load permissions.yaml --dry-run
+  lockstep acl load permissions.yaml`,
 		Args: cli.ExactArgs("FILE"),
 	}
 	flags := addACLFlags(cmd)
@@ -318,7 +320,7 @@ func accessAsOperator(ctx context.Context, c client.Target, op string, options .
 	if err == nil && !now.Operator {
 		detail := fmt.Sprintf("%q is not an operator of this cluster", now.Principal)
 		if len(now.Rules) == 0 {
-			detail += "; until a cluster has rights, the option operators of its nodes names them"
+			detail += "; until a cluster has permissions, the option operators of its nodes names them"
 		}
 		return nil, &client.Error{Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: detail}
 	}
@@ -330,7 +332,7 @@ func difference[T comparable](of, from []T) []T {
 	return slices.DeleteFunc(append([]T{}, of...), func(r T) bool { return slices.Contains(from, r) })
 }
 
-// losses predicts which principals would lose a right that they are using.
+// losses predicts which principals would lose a permission that they are using.
 func losses(ctx context.Context, c *client.Cluster, before, after admin.ACL) ([]acledit.Loss, error) {
 	if slices.Equal(before.Rules, after.Rules) {
 		return nil, nil

@@ -43,8 +43,8 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 		})
 		planned := errors.Join(e.errs...)
 		unchecked := slices.ContainsFunc(changes, func(c aclChange) bool { return c.checksVersion && c.now == nil })
-		refused := unchecked || errors.As(planned, new(*cli.Error))
-		if !refused && !flags.dryRun {
+		rejected := unchecked || errors.As(planned, new(*cli.Error))
+		if !rejected && !flags.dryRun {
 			e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error { return changes[i].apply(ctx, c) })
 		}
 		result := summarize(out, changes)
@@ -54,7 +54,7 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 			}
 		}
 		switch {
-		case refused, e.first() < 0:
+		case rejected, e.first() < 0:
 			return errors.Join(e.errs...)
 		case !slices.ContainsFunc(changes, func(c aclChange) bool { return c.absent == nil }):
 			return changes[0].absent
@@ -82,7 +82,7 @@ func summarize(out cli.Output, changes []aclChange) render.AccessChange {
 
 // plan finds out what would change.
 func (a *aclChange) plan(ctx context.Context, c *client.Cluster) error {
-	now, err := accessAsOperator(ctx, c, "change rights")
+	now, err := accessAsOperator(ctx, c, "change permissions")
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (a *aclChange) plan(ctx context.Context, c *client.Cluster) error {
 	}
 	a.result.Losses, err = losses(ctx, c, now.ACL, next)
 	if a.flags.dryRun {
-		a.result.Refusal = acledit.Refusal(now.ACL, next, now.Principal, a.flags.yes)
+		a.result.Rejection = acledit.Rejection(now.ACL, next, now.Principal, a.flags.yes)
 	} else if len(a.result.Losses) > 0 && !a.flags.yes {
 		return errLosses
 	}

@@ -25,7 +25,7 @@ removes a limit.
 For a namespace, --locks limits the locks in use, whoever uses them: with a holder, a waiter, a
 lock delay or a value. / stands for every namespace without a quota of its own.
 
-Lowering a quota takes nothing away. New requests are refused until usage is below the limit.`,
+Lowering a quota takes nothing away. New requests are rejected until usage is below the limit.`,
 		Example: `  lockstep acl quota '*' --sessions 1000 --locks 10000 --waiters 1000 --requests 2000
   lockstep acl quota ci --locks 50 --priority-below 100
   lockstep acl quota / --locks 100000
@@ -79,7 +79,7 @@ Certificates that are issued later are accepted. With --serial, it revokes only 
 with this serial number, as "openssl x509 -noout -serial" prints it. Without --serial, the same
 applies to the principal's passwords.
 
-Every node closes the connections of revoked certificates at once and refuses new ones. Sessions
+Every node closes the connections of revoked certificates at once and rejects new ones. Sessions
 that used them expire after their TTL.
 
 node/n1 stands for the node n1, and node/* for all nodes. Without --before and --serial, the

@@ -25,7 +25,7 @@ func backupCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Aliases:    []string{"snapshot"}, // as in etcdctl
 		SuggestFor: []string{"backups", "dump", "snapshots", "export"},
 		Short:      "Back up the running cluster",
-		Long: `Backs up the whole state of the cluster: locks, values, sessions, policies and rights. The cluster
+		Long: `Backs up the whole state of the cluster: locks, values, sessions, policies and permissions. The cluster
 keeps serving clients. A node can also write scheduled backups: see backup.directory in its
 configuration.
 

@@ -13,7 +13,7 @@ import (
 	"lockstep/cmd/lockstep/internal/query"
 )
 
-// everywhere is a change of rights, passwords or rules, which each cluster of a federation stores for itself. Without a federation, it
+// everywhere is a change of permissions, passwords or rules, which each cluster of a federation stores for itself. Without a federation, it
 // has one cluster. A cluster that fails does not stop the others, because a revocation must not wait for the end of an outage.
 type everywhere struct {
 	// client follows the routes.

@@ -39,13 +39,13 @@ func membersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 disk is known, and whether it is connected.
 
 The cluster knows each member's disk by an ID. A node that returns with another disk has lost
-data that it acknowledged, so the cluster refuses it until you run "lockstep members replace".
+data that it acknowledged, so the cluster rejects it until you run "lockstep members replace".
 
-The cluster refuses a change that would make it unavailable, and says what to do instead. A
-refused change has no effect. It is safe to repeat each of these commands.
+The cluster rejects a change that would make it unavailable, and says what to do instead. A
+rejected change has no effect. It is safe to repeat each of these commands.
 
 Exit codes: 0 the change is complete; 69 a majority of the voters is not responding; 75 the cluster
-refuses the change.`,
+rejects the change.`,
 		Example: `  lockstep members
   lockstep members add n4 10.0.0.4:7411
   lockstep members replace n3                       # it returns with a new disk

@@ -35,7 +35,7 @@ func applyMembersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
   2. It waits until these nodes have caught up and vote.
   3. It removes the voters that are not listed. Keep them running until then.
 
-Replicas that are not listed stay, and so do listed voters that are down. The command refuses a
+Replicas that are not listed stay, and so do listed voters that are down. The command rejects a
 list that has none of the current voters, or another address for a member. It removes no working
 voter while a listed one is down, and leaves fewer than three only with --yes.
 
@@ -98,7 +98,7 @@ func (r *reconciler) run(ctx context.Context, noWait bool) error {
 			return err
 		}
 		if why := r.conflict(members); why != "" {
-			return refusedList(why)
+			return rejectedList(why)
 		}
 		if i := slices.IndexFunc(members, r.isLeftover); i >= 0 {
 			if err := r.remove(ctx, members[i].Node); err != nil {
@@ -136,7 +136,7 @@ func (r *reconciler) isLeftover(m admin.MemberInfo) bool {
 	return m.Joining && !m.Voter && !r.isWanted(m.Node)
 }
 
-func refusedList(why string) error {
+func rejectedList(why string) error {
 	return &client.Error{Op: "apply members", Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: why}
 }
 
@@ -195,7 +195,7 @@ func (r *reconciler) finish(ctx context.Context, members []admin.MemberInfo) err
 	down := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return !m.Connected && r.isWanted(m.Node) })
 	leaving := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Connected && m.Voter && !r.isWanted(m.Node) })
 	if down >= 0 && leaving >= 0 {
-		return refusedList(fmt.Sprintf("%s does not answer the leader, so no voter was removed; repair it, or list %s instead",
+		return rejectedList(fmt.Sprintf("%s does not answer the leader, so no voter was removed; repair it, or list %s instead",
 			members[down].Node, members[leaving].Node))
 	}
 	slices.SortStableFunc(members, func(a, b admin.MemberInfo) int { return cmp.Compare(removalRank(a), removalRank(b)) })

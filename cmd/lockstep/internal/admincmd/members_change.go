@@ -90,7 +90,7 @@ func demoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:   "demote NODE",
 		Short: "Turn a voter into a replica",
 		Long: `Removes the vote of a node, which stays in the cluster as a replica. A leader transfers its
-leadership first. The cluster refuses this if it needs the vote.`,
+leadership first. The cluster rejects this if it needs the vote.`,
 		Example: `  lockstep members demote n4`,
 	}, (*admin.Client).DemoteMember, "%s is a replica of cluster %s. It has no vote, and serves watches and stale reads.\n")
 }
@@ -142,7 +142,7 @@ func replaceMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short: "Replace a member's lost disk, or a lost member",
 		Long: `With one argument, lets a member return with an empty data directory after its disk was lost,
 wiped or restored from an old copy. The member has no vote until it has caught up with the log.
-Once the new disk has joined, the cluster refuses the old one. The cluster does not replace a
+Once the new disk has joined, the cluster rejects the old one. The cluster does not replace a
 member that is running on its known disk.
 
 With three arguments, node NEW at ADDRESS takes the place of NODE, which may be lost or still
@@ -197,7 +197,7 @@ node:
      directory while the original is in use.
   3. Set "listen" and "advertise" in its configuration to the new address, and start it there.
 
-Move one node at a time. Clients learn the new address from any other node. The cluster refuses the
+Move one node at a time. Clients learn the new address from any other node. The cluster rejects the
 change if too few other voters answer at their addresses, for example because the last address was
 wrong. If these nodes are down on purpose, add --force.`,
 		Example:           `  lockstep members set-address n3 10.0.0.9:7411`,

@@ -29,7 +29,7 @@ func passwordsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Lists the passwords of the cluster. Only operators may do that.
 
 A caller of the HTTP API may present a password instead of a certificate. It then acts as the
-password's principal, with the rights and quotas that "lockstep acl" gives to it. The cluster keeps
+password's principal, with the permissions and quotas that "lockstep acl" gives to it. The cluster keeps
 only a hash, so a password cannot be shown again. Its ID is public: the 12 digits after "lockstep_".`,
 		Example: `  lockstep acl allow ci /builds acquire,value
   lockstep passwords issue ci --expires 90d
@@ -153,12 +153,12 @@ func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
 		out.Notef("this password does not work, because it was first issued before the date of a revocation of %s. "+
 			"Issue a new one after that date. To see it: lockstep acl", who)
 	case len(list.Rules) == 0:
-		out.Notef("the cluster has no rules, so this password gives access to every lock, and may have operator rights. " +
+		out.Notef("the cluster has no rules, so this password gives access to every lock, and may have operator permissions. " +
 			"See lockstep acl allow --help")
 	case !of.Some():
-		out.Notef("%s has no rights yet. To give some: lockstep acl allow %s PATH", who, who)
+		out.Notef("%s has no permissions yet. To give some: lockstep acl allow %s PATH", who, who)
 	case of.Operator():
-		out.Notef("%s is an operator, so whoever knows this password can change rights and issue passwords.", who)
+		out.Notef("%s is an operator, so whoever knows this password can change permissions and issue passwords.", who)
 	}
 }
 
@@ -198,7 +198,7 @@ func revokePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		SuggestFor: []string{"delete", "rm"},
 		Short:      "Revoke a password permanently",
 		Long: `Removes a password. Every node ends the watches and the open requests of its callers at once, and
-refuses new ones. Their locks stay until they expire; "lockstep release --force" frees them.
+rejects new ones. Their locks stay until they expire; "lockstep release --force" frees them.
 
 To revoke a leaked password, you can give the whole password instead of its ID.
 "lockstep acl revoke PRINCIPAL" stops all passwords and certificates of a principal.`,

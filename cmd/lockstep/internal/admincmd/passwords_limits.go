@@ -28,7 +28,7 @@ func addPasswordFlags(cmd *cobra.Command) *passwordFlags {
 	return f
 }
 
-// parse returns the limits. It refuses an empty value, because a variable that is not set must not lift a limit.
+// parse returns the limits. It rejects an empty value, because a variable that is not set must not lift a limit.
 func (f *passwordFlags) parse(now time.Time) (limits admin.PasswordLimits, err error) {
 	if f.cmd.Flags().Changed("expires") && f.expires != "never" {
 		limits.Expires = parseExpiry(f.expires, now)

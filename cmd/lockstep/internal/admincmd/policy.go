@@ -29,7 +29,7 @@ func policyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short: "Show or change how the locks of a namespace are queued and granted",
 		Long: `Without flags, shows the rules that apply at PATH, or all rules that were set. With flags,
 changes the rules of the namespace at PATH, a first path segment such as /orders. PATH / sets
-the rules for all namespaces that have none. You need the right admin at PATH, see "lockstep acl".
+the rules for all namespaces that have none. You need the admin permission at PATH, see "lockstep acl".
 While the access control list is empty, only operators can change rules.
 
 --queue sets the order in which requests are served:
@@ -45,10 +45,10 @@ excludes others from /orders/eu/42, and the other way round. You can change this
 nothing in the namespace is locked.
 
 --deadlocks sets how deadlocks are handled:
-  detect      refuse the youngest request of the cycle (the default)
-  wait-die    refuse a request that would wait for an older owner
+  detect      reject the youngest request of the cycle (the default)
+  wait-die    reject a request that would wait for an older owner
   wound-wait  ask a younger holder to release its lock instead of waiting for it; for locks of
-              other clients, this needs the right force
+              other clients, this needs the force permission
   ordered     require that locks are taken in the order of their paths
   timeout     do nothing; requests wait until they time out` + cli.StaleHelp,
 		Example: `  lockstep policy /builds --queue hybrid --step 30s
@@ -100,7 +100,7 @@ nothing in the namespace is locked.
 	return cmd
 }
 
-// setRules begins with the clusters that have the locks, because only they can refuse a change of a namespace in use.
+// setRules begins with the clusters that have the locks, because only they can reject a change of a namespace in use.
 func setRules(ctx context.Context, e *everywhere, out cli.Output, path string, rules []admin.Rule) error {
 	owners, err := query.Owners(ctx, e.client, path)
 	if err != nil {

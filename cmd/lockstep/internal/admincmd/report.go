@@ -161,7 +161,7 @@ func askMembers(ctx context.Context, c *client.Client) []nodeReport {
 	return nodes
 }
 
-// askEndpoints appends the answers at the configured endpoints, which may be tunnels or load balancers.
+// askEndpoints appends the responses at the configured endpoints, which may be tunnels or load balancers.
 func askEndpoints(ctx context.Context, c *client.Client, endpoints []string, nodes []nodeReport) []nodeReport {
 	for _, endpoint := range endpoints {
 		if slices.ContainsFunc(c.Home().Members(), func(m client.Member) bool { return m.Address == endpoint }) {

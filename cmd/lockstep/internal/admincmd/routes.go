@@ -28,12 +28,12 @@ is a namespace such as /orders, some slots of a spread namespace, or / for all o
 need the address of one cluster, and find the others.
 
 The command also names ranges that are moving or have no owner, clusters that do not answer or
-are not confirmed, and differences in their rights, passwords and rules.
+are not confirmed, and differences in their permissions, passwords and rules.
 
 Only operators can change routes. You can interrupt each of these commands, and repeat it.
 
 Exit codes: 0 success; 69 a cluster does not answer or is not confirmed, or a range has no owner;
-75 the change is refused, or locks are in the way.`,
+75 the change is rejected, or locks are in the way.`,
 		Example: `  lockstep routes init shop
   lockstep routes add 10.0.1.1:7411
   lockstep routes move /orders --to b --dry-run
@@ -111,7 +111,7 @@ func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) 
 	differences, err := s.Differences(ctx)
 	v.AddDifferences(differences)
 	if err != nil && !errors.Is(err, client.ReasonForbidden) {
-		v.Findings = append(v.Findings, admin.Finding{What: "Not all rights were compared: " + cli.Message(err) + ".", Remedy: "Try again."})
+		v.Findings = append(v.Findings, admin.Finding{What: "Not all permissions were compared: " + cli.Message(err) + ".", Remedy: "Try again."})
 	}
 	return v, nil
 }

@@ -83,8 +83,8 @@ func addClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 All clusters must answer.
 
 The new cluster must be empty, and its nodes need the option "federation". Its name and those of
-its nodes must differ from all others, and its certificates must come from the same authority. It
-gets the rights, passwords and rules of the others, and owns nothing until you move ranges to it.
+its nodes must differ from all others, and its certificates must come from the same CA. It
+gets the permissions, passwords and rules of the others, and owns nothing until you move ranges to it.
 
 A cluster with the name of a lost one gets the ranges of that one. It does not know who holds
 their locks, so first wait until all old holders have stopped.`,
@@ -112,7 +112,7 @@ func syncCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 was killed, after a restore or a recovery, and after the members of a cluster have changed. A
 restored cluster is confirmed only if all clusters answer.
 
-With --from, all clusters first get the rights, quotas, revoked certificates, passwords and rules
+With --from, all clusters first get the permissions, quotas, revoked certificates, passwords and rules
 of that one, and lose their own. To compare them first: lockstep acl --cluster NAME.
 
 If all clusters were restored, their backups may not know of one that was added later. Then list
@@ -122,7 +122,7 @@ all with --clusters. If you leave one out, two clusters may grant the same locks
 		Args: cli.ExactArgs(),
 	}
 	opts := addSyncFlags(cmd, out)
-	cmd.Flags().StringVar(&opts.From, "from", "", "copy the rights, passwords and rules of this `cluster` to all others")
+	cmd.Flags().StringVar(&opts.From, "from", "", "copy the permissions, passwords and rules of this `cluster` to all others")
 	yes := cmd.Flags().Bool("yes", false, "with --from: copy even if that accepts revoked certificates again")
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, _ []string) error {
 		if err := r.checkSync(ctx, opts.From, *yes); err != nil {
@@ -136,14 +136,14 @@ all with --clusters. If you leave one out, two clusters may grant the same locks
 	return cmd
 }
 
-// checkSync refuses what an operator may not expect of a command that alerts and errors recommend.
+// checkSync rejects what an operator may not expect of a command that alerts and errors recommend.
 func (r *routesRun) checkSync(ctx context.Context, from string, yes bool) error {
 	s, err := r.operator.Status(ctx)
 	if err != nil {
 		return err
 	}
-	answering := slices.DeleteFunc(s.Clusters, func(m federation.Member) bool { return m.Err != nil })
-	for _, m := range answering {
+	responding := slices.DeleteFunc(s.Clusters, func(m federation.Member) bool { return m.Err != nil })
+	for _, m := range responding {
 		if len(m.Table.Routes) == 0 && len(s.Routes.OwnedBy(m.Name)) > 0 {
 			return &cli.Error{
 				Text: "cluster " + m.Name + " has lost its data, and does not know who holds the locks of its ranges, so nothing was changed",
@@ -153,18 +153,18 @@ func (r *routesRun) checkSync(ctx context.Context, from string, yes bool) error 
 			}
 		}
 	}
-	source := slices.IndexFunc(answering, func(m federation.Member) bool { return m.Name == from })
+	source := slices.IndexFunc(responding, func(m federation.Member) bool { return m.Name == from })
 	if source < 0 || yes {
 		return nil
 	}
-	return checkReadmissions(ctx, answering, source)
+	return checkReadmissions(ctx, responding, source)
 }
 
-// checkReadmissions refuses a copy of rights that would end a revocation.
+// checkReadmissions rejects a copy of permissions that would end a revocation.
 func checkReadmissions(ctx context.Context, all []federation.Member, source int) error {
 	lists := make([]admin.ACL, len(all))
 	for i, m := range all {
-		now, err := accessAsOperator(ctx, m.Client, "copy rights")
+		now, err := accessAsOperator(ctx, m.Client, "copy permissions")
 		if err != nil {
 			return &federation.ClusterError{Cluster: m.Name, Err: err}
 		}

@@ -14,7 +14,7 @@ import (
 // spreadSample bounds the locks that spread looks at.
 const spreadSample = 10_000
 
-const spreadEffects = `Spreading %[1]s cannot be undone. From then on, these are refused:
+const spreadEffects = `Spreading %[1]s cannot be undone. From then on, these are rejected:
   - a lock or a value at %[1]s itself, such as one that keeps everybody out of the namespace;
   - one request for locks in different slots, such as %[1]s/1 and %[1]s/2. Give them one tag: %[1]s/{x}1 and %[1]s/{x}2;
   - parts of a group or another recipe at %[1]s itself. Those further down, as at %[1]s/x, keep working.
@@ -35,13 +35,13 @@ func spreadCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 second segment of a path chooses the slot, so /orders/42/items stays with /orders/42. If that
 segment has a {tag}, only the tag counts. Nothing moves until "lockstep routes balance".
 
-THIS CANNOT BE UNDONE, and some requests are refused from then on. Without --yes, the command says
+THIS CANNOT BE UNDONE, and some requests are rejected from then on. Without --yes, the command says
 which, and changes nothing. Spread only a namespace that is too much for a cluster of its own.`,
 		Example: `  lockstep routes spread /orders --dry-run
   lockstep routes spread /orders --yes && lockstep routes balance`,
 		Args: cobra.MatchAll(cli.ExactArgs("NAMESPACE"), namespaceArg(routes.Slots)),
 	}
-	dryRun := cmd.Flags().Bool("dry-run", false, "say what would be refused afterwards, and change nothing")
+	dryRun := cmd.Flags().Bool("dry-run", false, "say what would be rejected afterwards, and change nothing")
 	yes := cmd.Flags().Bool("yes", false, "confirm that the namespace stays spread for ever")
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
 		s, err := r.operator.Status(ctx)
@@ -78,7 +78,8 @@ func (r *routesRun) explainSpread(ctx context.Context, namespace string) error {
 	if r.format != render.Table {
 		return render.Document(r.out.Stdout, r.format, map[string]any{"dry_run": true, "sampled_locks": locks, "used_slots": len(slots)})
 	}
-	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, prose.Count(locks, "lock"), len(slots), routes.Slots, prose.ShellQuote(namespace))
+	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, prose.Count(locks, "lock"), len(slots), routes.Slots,
+		prose.ShellQuote(namespace))
 }
 
 // namespaceArg checks that the first argument, if any, can be a range with this many slots.

@@ -36,7 +36,7 @@ With --wait, the command returns when every member has joined and is up to date:
 restore, and between two restarts. The exit code is 69 if that takes too long.
 
 It warns about certificates that expire within 30 days. While a certificate authority is being
-replaced, it shows which nodes trust which authority, and whose certificates are still old. It also
+replaced, it shows which nodes trust which CA, and whose certificates are still old. It also
 warns when a disk has less than 1 GB left, when the audit log has lost records, and when nodes are
 too far apart for their timeouts, fall behind, or run different versions.
 
@@ -78,7 +78,7 @@ If several clusters divide the paths, it covers all of them, except with --wait.
 				cluster.Federation = federation
 				cluster.CheckOptions()
 			}
-			explainSilence(conn, cluster.Nodes)
+			explainUnreachable(conn, cluster.Nodes)
 			cluster.Warnings = append(cluster.HealthWarnings(), cluster.Expiries(time.Now())...)
 			if own, _ := cli.CheckCertificate(conn.Locate(), time.Now()); own.Warning != "" {
 				cluster.Warnings = append(cluster.Warnings, own.Warning)
@@ -112,13 +112,13 @@ func explainMoves(ctx context.Context, c client.Target, cluster *render.Cluster)
 		return // nodes may be unreachable because this client has met a rival cluster
 	}
 	hasQuorum := func(n render.Node) bool { return n.Status != nil && n.Status.Quorum }
-	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, query.Silent) {
+	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, query.Unreachable) {
 		return
 	}
 	members, _ := leaderMembers(ctx, c) // only a leader with a quorum answers this
 	for i, n := range cluster.Nodes {
 		m, _ := memberOf(members, n.Node)
-		if !n.Silent || !m.Connected {
+		if !n.Unreachable || !m.Connected {
 			continue
 		}
 		but := "it is connected to the leader"
@@ -132,8 +132,8 @@ func explainMoves(ctx context.Context, c client.Target, cluster *render.Cluster)
 	}
 }
 
-// explainSilence says why nodes of a `lockstepd dev` cluster do not answer, if that command has stopped restarting them.
-func explainSilence(conn *cli.Connector, nodes []render.Node) {
+// explainUnreachable says why nodes of a `lockstepd dev` cluster do not answer, if that command has stopped restarting them.
+func explainUnreachable(conn *cli.Connector, nodes []render.Node) {
 	layout := localcluster.Layout{Root: conn.Locate().DataDir}
 	for i, n := range nodes {
 		if layout.Root != "" && n.Status == nil {

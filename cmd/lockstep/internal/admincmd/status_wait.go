@@ -16,7 +16,7 @@ import (
 var errNotReady error = &cli.Error{Text: "not all members have joined and are up to date", Code: cli.ExitUnavailable}
 
 // awaitReady waits at most within until every member has joined and reached the log position of the first poll. It returns
-// the last status and the members that are not ready, or an error if the nodes refuse this client. timeout bounds the wait
+// the last status and the members that are not ready, or an error if the nodes reject this client. timeout bounds the wait
 // for each node. If within is 0, it polls all nodes once.
 func awaitReady(
 	ctx context.Context, c *client.Client, within, timeout time.Duration,

@@ -14,10 +14,10 @@ type Measurement struct {
 	Connections int `json:"connections"`
 	Locks       int `json:"locks"`
 	Runs        int `json:"runs"`
-	// PairsPerSecond is the median over the runs, Lowest and Highest the extremes.
-	PairsPerSecond float64 `json:"pairs_per_second"`
-	Lowest         float64 `json:"lowest"`
-	Highest        float64 `json:"highest"`
+	// CyclesPerSecond is the median over the runs, Lowest and Highest the extremes.
+	CyclesPerSecond float64 `json:"cycles_per_second"`
+	Lowest          float64 `json:"lowest"`
+	Highest         float64 `json:"highest"`
 	// These are medians over the runs of each run's percentile, in nanoseconds.
 	AcquireP50 time.Duration `json:"acquire_p50_ns"`
 	AcquireP99 time.Duration `json:"acquire_p99_ns"`
@@ -35,19 +35,19 @@ func collect(workers []*worker, d time.Duration) Measurement {
 	slices.Sort(acquires)
 	slices.Sort(releases)
 	return Measurement{
-		PairsPerSecond: float64(len(acquires)) / d.Seconds(),
-		AcquireP50:     quantile(acquires, 0.50),
-		AcquireP99:     quantile(acquires, 0.99),
-		ReleaseP50:     quantile(releases, 0.50),
-		ReleaseP99:     quantile(releases, 0.99),
+		CyclesPerSecond: float64(len(acquires)) / d.Seconds(),
+		AcquireP50:      quantile(acquires, 0.50),
+		AcquireP99:      quantile(acquires, 0.99),
+		ReleaseP50:      quantile(releases, 0.50),
+		ReleaseP99:      quantile(releases, 0.99),
 	}
 }
 
 func summarize(row Row, runs []Measurement) Measurement {
-	rates := sorted(runs, func(s Measurement) float64 { return s.PairsPerSecond })
+	rates := sorted(runs, func(s Measurement) float64 { return s.CyclesPerSecond })
 	return Measurement{
 		Clients: row.Clients, Connections: row.connections(), Locks: row.Locks, Runs: len(runs),
-		PairsPerSecond: quantile(rates, 0.5), Lowest: rates[0], Highest: rates[len(rates)-1],
+		CyclesPerSecond: quantile(rates, 0.5), Lowest: rates[0], Highest: rates[len(rates)-1],
 		AcquireP50: quantile(sorted(runs, func(s Measurement) time.Duration { return s.AcquireP50 }), 0.5),
 		AcquireP99: quantile(sorted(runs, func(s Measurement) time.Duration { return s.AcquireP99 }), 0.5),
 		ReleaseP50: quantile(sorted(runs, func(s Measurement) time.Duration { return s.ReleaseP50 }), 0.5),
@@ -78,7 +78,7 @@ func WriteTable(out io.Writer, results []Measurement) error {
 	_, _ = fmt.Fprintln(w, "clients\tconnections\tpairs/s\tlowest\thighest\tacquire p50\tp99\trelease p50\tp99\t")
 	for _, r := range results {
 		_, _ = fmt.Fprintf(w, "%d\t%d\t%.0f\t%.0f\t%.0f\t%s\t%s\t%s\t%s\t\n", r.Clients, r.Connections,
-			r.PairsPerSecond, r.Lowest, r.Highest, ms(r.AcquireP50), ms(r.AcquireP99), ms(r.ReleaseP50), ms(r.ReleaseP99))
+			r.CyclesPerSecond, r.Lowest, r.Highest, ms(r.AcquireP50), ms(r.AcquireP99), ms(r.ReleaseP50), ms(r.ReleaseP99))
 	}
 	return w.Flush()
 }

@@ -92,7 +92,7 @@ func TestNamesOfPackagesAreLeftOut(t *testing.T) {
 	}
 }
 
-// When `lockstep status` gets no answer, its hint does not suggest to run `lockstep status`.
+// When `lockstep status` gets no response, its hint does not suggest to run `lockstep status`.
 func TestStatusIsNotItsOwnAdvice(t *testing.T) {
 	for err, advises := range map[error]bool{client.ErrUnavailable: true, fmt.Errorf("%w: %w", ErrNoStatus, client.ErrUnavailable): false} {
 		var out bytes.Buffer
@@ -102,7 +102,7 @@ func TestStatusIsNotItsOwnAdvice(t *testing.T) {
 	}
 }
 
-// The certificate may be the right one, and lack a right: `lockstep backup save` is only for operators.
+// The certificate may be the right one, and lack a permission: `lockstep backup save` is only for operators.
 func TestHintForMissingPermission(t *testing.T) {
 	var out bytes.Buffer
 	Report(Output{Stderr: &out}, &client.Error{Op: "backup", Err: client.ErrNotPermitted})

@@ -47,11 +47,11 @@ func NewConnector(root *cobra.Command, log io.Writer) *Connector {
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&conn.Target.Endpoints, "endpoints", nil, "comma-separated addresses of one or more nodes")
 	flags.StringVar(&conn.Target.DataDir, "data", "", "data `directory` of a \"lockstepd dev\" cluster (default $LOCKSTEP_DATA, else ./data)")
-	flags.StringVar(&conn.Target.CA, "ca", "", "PEM file with the certificates of the cluster's authorities")
+	flags.StringVar(&conn.Target.CA, "ca", "", "PEM file with the certificates of the cluster's CAs")
 	flags.StringVar(&conn.Target.Cert, "cert", "", "PEM file of this client's certificate")
 	flags.StringVar(&conn.Target.Key, "key", "", "PEM file of this client's private key")
 	flags.StringVar(&conn.Target.Cluster, "cluster", "",
-		"name of the cluster to use, as in the configuration file; nodes of any other are refused")
+		"name of the cluster to use, as in the configuration file; nodes of any other are rejected")
 	flags.StringVar(&conn.Target.ConfigFile, "config", "", "configuration `file` to read instead of the usual ones (default $LOCKSTEP_CONFIG)")
 	flags.StringVar(&conn.Target.Transport, "transport", "",
 		"tcp, quic, or auto for the one that works (default $LOCKSTEP_TRANSPORT, the configuration file, auto)")

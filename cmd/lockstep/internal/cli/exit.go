@@ -77,21 +77,21 @@ type exitRule struct {
 var specificExits = []exitRule{
 	{syscall.EMFILE, ExitSystem, "the limit of open files is too low; raise the limit: ulimit -n 1024"},
 	{syscall.ENFILE, ExitSystem, "this machine has too many open files: see fs.file-max"},
-	{certs.ErrUnknownAuthority, ExitNotPermitted, "use the endpoints and the certificates of one cluster; " +
+	{certs.ErrUnknownCA, ExitNotPermitted, "use the endpoints and the certificates of one cluster; " +
 		"to see which are used, and why: lockstep config"},
 	{certs.ErrExpired, ExitNotPermitted, "renew the certificate that the message names: lockstepd certs renew --help"},
 	{certs.ErrKind, ExitNotPermitted, "use a client's certificate: lockstepd certs client --help; " +
-		"with another authority, also check LOCKSTEP_SERVER_NAME: docs/certificates.md"},
+		"with another CA, also check LOCKSTEP_SERVER_NAME: docs/certificates.md"},
 	{certs.ErrNoIdentity, ExitNotPermitted, "use a certificate with a name that the nodes accept: see docs/certificates.md"},
-	{once.ErrUnfinished, ExitRecord, "check what that run left behind; to run the tick again: --once ID --retry"},
-	{once.ErrFailed, ExitRecord, "to run the tick again: --once ID --retry"},
+	{once.ErrUnfinished, ExitRecord, "check what that run left behind; to run it again: --once ID --retry"},
+	{once.ErrFailed, ExitRecord, "to run it again: --once ID --retry"},
 	{once.ErrTooOld, ExitRecord, "to see the record: lockstep get PATH"},
 	{once.ErrNoRecord, ExitRecord, "to see the value: lockstep get PATH; to clear it: lockstep set PATH ''"},
 	{acledit.ErrFile, ExitUsage, ""},
 	{client.ReasonLockout, ExitNotAcquired, "to see the rules: lockstep acl; to confirm a change: --yes"},
-	{client.ReasonForbidden, ExitNotPermitted, "see your rights: lockstep acl"},
-	{client.ErrNotPermitted, ExitNotPermitted, "use a certificate with the necessary rights; " +
-		"to see which one is used, and why: lockstep config; to see its rights: lockstep acl"},
+	{client.ReasonForbidden, ExitNotPermitted, "see your permissions: lockstep acl"},
+	{client.ErrNotPermitted, ExitNotPermitted, "use a certificate with the necessary permissions; " +
+		"to see which one is used, and why: lockstep config; to see its permissions: lockstep acl"},
 	{client.ReasonWrongCluster, ExitNotPermitted, "use the cluster name that the nodes have; " +
 		"to see which cluster and endpoints are used, and why: lockstep config"},
 }

@@ -12,26 +12,26 @@ import (
 	"lockstep/internal/clientconfig"
 )
 
-// maxRefusals is how often in a row AtOwner lets one cluster refuse a path that it claims. A range may have left and come back.
-const maxRefusals = 3
+// maxRejections is how often in a row AtOwner lets one cluster reject a path that it claims. A range may have left and come back.
+const maxRejections = 3
 
 // lookupTimeout bounds the search for the addresses of a --cluster.
 const lookupTimeout = 3 * time.Second
 
 // AtOwner calls try with the cluster that serves a path, and again whenever try returns [client.ReasonMoved].
 func AtOwner(ctx context.Context, c *client.Client, path string, try func(owner *client.Cluster) error) error {
-	last, refusals := "", 0
+	last, rejections := "", 0
 	for {
 		owner, err := c.For(ctx, path)
 		if err != nil {
 			return err
 		}
 		if owner.Name() != last {
-			last, refusals = owner.Name(), 0
+			last, rejections = owner.Name(), 0
 		}
 		err = try(owner)
-		refusals++
-		if !errors.Is(err, client.ReasonMoved) || refusals == maxRefusals {
+		rejections++
+		if !errors.Is(err, client.ReasonMoved) || rejections == maxRejections {
 			return err
 		}
 	}

@@ -39,7 +39,7 @@ type Demo struct {
 }
 
 // Run calls started, plays until ctx ends, and frees its locks. It rides out outages, and stops early only if another demo is
-// running or a right is missing. It returns why it has stopped.
+// running or a permission is missing. It returns why it has stopped.
 func (d *Demo) Run(ctx context.Context, started func()) error {
 	cluster, err := d.Client.For(ctx, Root)
 	if err != nil {

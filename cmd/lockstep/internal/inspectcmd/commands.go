@@ -18,6 +18,6 @@ func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
 		historyCommand(conn, out),
 		watchCommand(conn, out),
 		topCommand(conn, out),
-		pageCommand(conn, out),
+		uiCommand(conn, out),
 	}
 }

@@ -19,7 +19,7 @@ func deadlocksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short: "Show recent deadlocks and which request was refused to end each",
 		Long: `Shows the most recent deadlocks in namespaces that detect them, which is the default (see
 "lockstep policy"). Each owner waited for the next one, and the last for the first. The request
-of the first owner was refused, so that the others could continue.` + cli.StaleHelp,
+of the first owner was rejected, so that the others could continue.` + cli.StaleHelp,
 		Example: `  lockstep deadlocks
   lockstep deadlocks --dot | dot -Tsvg > deadlocks.svg`,
 		Args: cli.ExactArgs(),

@@ -10,7 +10,7 @@ import (
 	"lockstep/cmd/lockstep/internal/demo"
 )
 
-const demoHints = `  lockstep page                               # see it in a browser
+const demoHints = `  lockstep ui                               # see it in a browser
   lockstep top ` + demo.Root + `                          # or in the terminal
   lockstep explain ` + demo.Deploy + `    # why do the deployments wait?
   lockstep release ` + demo.Schema + ` --force    # ask the migration for its lock`
@@ -26,7 +26,7 @@ share three browsers.
 Some things go wrong. Deployments wait for one that waits for a migration, which hangs until you
 ask for its lock. Two transfers deadlock now and then. A report crashes while it holds a lock.
 
-The demo needs the right "acquire" at /demo-shop, and frees its locks at the end. Without the right
+The demo needs the permission "acquire" at /demo-shop, and frees its locks at the end. Without the permission
 "force", the lock of the crashed report stays for up to 20 seconds.`,
 		Example: "  lockstep demo &\n" + demoHints,
 		Args:    cli.ExactArgs(),

@@ -21,9 +21,9 @@ import (
 func historyActions() []string {
 	return []string{
 		"granted", "converted", "released", "expired", "revoking", "revoked", "broken", "key-dropped", "left-locked",
-		"value-set", "value-cleared", "policy-set", "rights-set", "routes-set",
+		"value-set", "value-cleared", "policy-set", "permissions-set", "routes-set",
 		"session-opened", "session-ended", "session-expired", "lease-queued",
-		"members-changed", "backup-sent", "refused", "connection-refused",
+		"members-changed", "backup-sent", "rejected", "connection-rejected",
 	}
 }
 
@@ -38,7 +38,7 @@ func historyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 granted a lock, who released or lost it, and which operator took it away and why. HELD is how
 long the lock was held. "released" does not mean that the command has succeeded: it may have been
 killed. Without PREFIX it also shows expired sessions, changes of the cluster's members, and
-refused connections. WHY begins with the node that relayed the request, if it matters: "through n2".
+rejected connections. WHY begins with the node that relayed the request, if it matters: "through n2".
 A line "new epoch" marks a restore or a recovery. Grants from before it may have no end.
 
 Every node keeps an audit log. The node that answers asks all others, so nothing is missing if a
@@ -49,9 +49,9 @@ node may know more. Nodes write records in batches, so those of the last second 
 --action selects one or more of: granted, converted, released, expired, revoking (the holder was
 asked to release the lock), revoked, broken (taken away without asking), key-dropped (a client of
 Redis deleted or overwrote a key of its principal without comparing the value), left-locked (the
-session of a persistent lock ended), value-set, value-cleared, policy-set, rights-set, routes-set,
+session of a persistent lock ended), value-set, value-cleared, policy-set, permissions-set, routes-set,
 session-opened, session-ended, session-expired, lease-queued, members-changed,
-backup-sent, refused, connection-refused.
+backup-sent, rejected, connection-rejected.
 Without --action, it shows all except session-opened and session-ended.`,
 		Example: `  lockstep history /deploy --since 7d
   lockstep history --action broken,revoked --since 24h

@@ -19,7 +19,7 @@ func locksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "List locks and who holds them",
 		Long: `Lists the locks at and below PREFIX that are held, waited for, closed by a lock delay, or have
 a value. HELD is how long the lock has been held, ENDS is when its lease, hold or lock delay ends.
-REFUSED is the share of the recent attempts that failed because the lock was taken.
+REJECTED is the share of the recent attempts that failed because the lock was taken.
 
 The node searches for you. Texts match in any place and ignore case. --sort waiters starts with the
 longest queue, and --sort age with the oldest grant.` + limitHelp + cli.StaleHelp,

@@ -36,7 +36,7 @@ wait, or by the longest hold, and of the sessions and principals by request rate
 Without a terminal, with --once and with -o json, it measures the rates for half a second, or for
 the given --interval, prints the result and exits.
 
-REFUSED is the share of the recent attempts that failed because the lock was taken. It shows
+REJECTED is the share of the recent attempts that failed because the lock was taken. It shows
 callers that poll instead of waiting, as Redis clients do.`,
 		Example: `  lockstep top
   lockstep top /orders --sort hold

@@ -84,7 +84,7 @@ type Response struct {
 	HeldLock
 	// And has the other locks, in the order of the command line.
 	And []HeldLock `json:"and,omitempty"`
-	// Above has the answer to Above, the innermost lockstep process first.
+	// Above has the response to Above, the innermost lockstep process first.
 	Above []Outer `json:"above,omitempty"`
 	// Error is the message. Kind is the position of its error in kinds, counted from 1, and Reason is
 	// the reason that the error gives, if any.
@@ -112,7 +112,7 @@ var ErrNoLock = errors.New("this works only in a command run by `lockstep lock`"
 // ErrOtherUser is returned if this process runs as another user than the lockstep process that holds the lock.
 var ErrOtherUser = errors.New("the `lockstep lock` that holds the lock runs as another user, and only that user may connect to it")
 
-// errNotInCommand is the answer to a process that does not belong to the command. Daemons keep the variables of the command
+// errNotInCommand is the response to a process that does not belong to the command. Daemons keep the variables of the command
 // that has started them.
 var errNotInCommand = fmt.Errorf("%w: a daemon does not run under the lock of the command that has started it", ErrNoLock)
 

@@ -69,11 +69,11 @@ func TestSeveralLocksAreToldApart(t *testing.T) {
 	a, b := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}},
 		&grant{path: "/b", held: client.GrantState{Token: 7, Mode: client.ModeShared}}
 	serve(t, b, a)
-	answer, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X", Path: "/a"})
+	response, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X", Path: "/a"})
 	require.NoError(t, err)
 	assert.Equal(t, jobsocket.Response{
 		HeldLock: jobsocket.HeldLock{Path: "/b", Token: 7, Mode: "shared"}, And: []jobsocket.HeldLock{{Path: "/a", Token: 7, Mode: "exclusive"}},
-	}, answer, "in the order in which they were named")
+	}, response, "in the order in which they were named")
 	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 	require.ErrorContains(t, err, "specify the PATH")
@@ -131,7 +131,7 @@ func say(t *testing.T, s *jobsocket.Server, data []byte) (jobsocket.Response, er
 	return a, nil
 }
 
-func TestEndlessRequestIsRefused(t *testing.T) {
+func TestEndlessRequestIsRejected(t *testing.T) {
 	a, err := say(t, serve(t, new(grant)), bytes.Repeat([]byte("a"), 64<<10))
 	require.NoError(t, err)
 	assert.Contains(t, a.Error, "malformed request")
@@ -155,16 +155,17 @@ func FuzzRequest(f *testing.F) {
 		require.NoError(t, err)
 		s.Close()
 		if a.Error != "" {
-			require.Equal(t, client.Token(6), g.held.Token, "refused, and changed all the same: %s", a.Error)
+			require.Equal(t, client.Token(6), g.held.Token, "rejected, and changed all the same: %s", a.Error)
 			return
 		}
 		a.Above = nil
-		require.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: g.held.Token, Floor: 2, Mode: g.held.Mode.String()}}, a)
+		require.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: g.held.Token, Floor: 2,
+			Mode: g.held.Mode.String()}}, a)
 	})
 }
 
 // A daemon keeps the variables of the command that has started it.
-func TestOtherProcessesAreRefused(t *testing.T) {
+func TestOtherProcessesAreRejected(t *testing.T) {
 	g := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}}
 	s, err := jobsocket.Serve("c:1:7", g)
 	require.NoError(t, err)

@@ -148,10 +148,10 @@ func (s *Server) serve(conn net.Conn) {
 		_, _ = io.Copy(io.Discard, conn)
 		cancel()
 	})
-	_ = json.NewEncoder(conn).Encode(s.answer(ctx, conn, line)) // the caller may have gone
+	_ = json.NewEncoder(conn).Encode(s.respond(ctx, conn, line)) // the caller may have gone
 }
 
-func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Response {
+func (s *Server) respond(ctx context.Context, conn net.Conn, line []byte) Response {
 	var q Request
 	if err := json.Unmarshal(line, &q); err != nil {
 		return failed(fmt.Errorf("%w: malformed request: %w", client.ErrInvalid, err))

@@ -19,9 +19,9 @@ type conflict struct{ error }
 
 func (c conflict) Unwrap() error { return c.error }
 
-// explainRefusal classifies the error of a request for locks, and prints who holds them. With --skip it prints nothing
+// explainRejection classifies the error of a request for locks, and prints who holds them. With --skip it prints nothing
 // about a conflict, because another host is running the job.
-func explainRefusal(ctx context.Context, out cli.Output, c *client.Cluster, paths []string, err error, f lockFlags) error {
+func explainRejection(ctx context.Context, out cli.Output, c *client.Cluster, paths []string, err error, f lockFlags) error {
 	if ctx.Err() != nil || !isTaken(err) {
 		printHolder(ctx, out, c, paths, err)
 		return err

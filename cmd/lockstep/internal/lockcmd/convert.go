@@ -25,7 +25,7 @@ func convertCommand(out cli.Output) *cobra.Command {
 		Long: `Call this from a command run by "lockstep lock". It changes the mode of the held lock to IS,
 IX, S, SIX or X without releasing it. If the command holds several locks, PATH says which one.
 An upgrade may have to wait for other holders; it is served before all new requests. If two
-shared holders both ask for X, the second is refused with exit code 75: it must release its
+shared holders both ask for X, the second is rejected with exit code 75: it must release its
 lock and acquire it again.
 
 The conversion also changes the grant's token. Pass the output to eval to update the variables.
@@ -90,16 +90,16 @@ statement that fails, such as "(exit 76)".`,
 
 // control sends a request to the process that holds the lock and prints the state of the grants.
 func control(ctx context.Context, out cli.Output, q jobsocket.Request, format render.Format) error {
-	answer, err := jobsocket.Call(ctx, q)
+	response, err := jobsocket.Call(ctx, q)
 	if err != nil {
 		return err
 	}
 	if format != render.Table {
-		return render.Document(out.Stdout, format, answer)
+		return render.Document(out.Stdout, format, response)
 	}
-	words := make([]string, 0, 1+len(answer.And))
+	words := make([]string, 0, 1+len(response.And))
 	named := namedPaths()
-	for i, now := range append([]jobsocket.HeldLock{answer.HeldLock}, answer.And...) {
+	for i, now := range append([]jobsocket.HeldLock{response.HeldLock}, response.And...) {
 		if len(named) > 0 { // after --reentrant, the command's locks may differ from the responder's
 			i = slices.Index(named, now.Path)
 			if i < 0 {

@@ -11,7 +11,7 @@ import (
 	"lockstep/cmd/lockstep/internal/jobsocket"
 )
 
-// errWaitAcross refuses a wait that might never end.
+// errWaitAcross rejects a wait that might never end.
 var errWaitAcross error = &cli.Error{
 	Text: "no cluster would see a deadlock between them",
 	Code: cli.ExitUsage,
@@ -33,12 +33,12 @@ func (f lockFlags) atOwner(connecting context.Context, c *client.Client, path st
 	})
 }
 
-// checkWaitAcross refuses a wait without a limit under a lock of another cluster of the federation.
+// checkWaitAcross rejects a wait without a limit under a lock of another cluster of the federation.
 func (f lockFlags) checkWaitAcross(ctx context.Context, c *client.Client, owner *client.Cluster, path string) error {
 	if !c.Federated() || f.try || f.skip || f.waitSet {
 		return nil
 	}
-	now, _ := queryOuter(ctx, jobsocket.Request{}) // without an answer, this process runs under no lock
+	now, _ := queryOuter(ctx, jobsocket.Request{}) // without a response, this process runs under no lock
 	for _, outer := range now.Above {
 		name, _, _ := strings.Cut(outer.Session, ":") // see sessionName
 		if name == owner.Name() || len(outer.Locks) == 0 {

@@ -88,7 +88,7 @@ shared:/b, IX:/b, or 2of5:/b for two of five permits. The flags set the mode of 
 CMD finds LOCKSTEP_TOKEN and LOCKSTEP_FLOOR for fencing, LOCKSTEP_PATH and LOCKSTEP_SESSION in
 its environment. For several locks, the second has LOCKSTEP_TOKEN_2 and so on, in the order in
 which you named them. CMD can call "lockstep convert" and "lockstep validate". A resource that
-CMD writes to should refuse a token that is not above the highest floor it has seen: only
+CMD writes to should reject a token that is not above the highest floor it has seen: only
 fencing protects the resource from a CMD that was frozen.
 
 ` + onceHelp + `
@@ -129,7 +129,7 @@ that group may then outlive the lock.
 Exit codes: CMD's own; if a signal ended CMD, lockstep dies of the same signal; 75 not
 acquired, 69 service unavailable, 77 not permitted, 64 wrong usage, 127 CMD not found, 126 CMD
 not executable. If others hold the lock, 0 with --skip, and N with --conflict-exit-code N.
-65 means that the record of ticks forbids the run.
+65 means that the record of run IDs forbids the run.
 76 means that CMD got SIGTERM or SIGKILL because the lock was lost, revoked or at the end of
 --hold. That counts even if CMD then exits with 0: its work may be unfinished.
 lockstep takes no lock for a CMD that it cannot run.`,
@@ -162,7 +162,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 			if err != nil {
 				return err
 			}
-			if err := f.chooseTick(cmd.Flags(), locks[0]); err != nil {
+			if err := f.chooseRunID(cmd.Flags(), locks[0]); err != nil {
 				return err
 			}
 			if f.once.id != "" {
@@ -282,9 +282,9 @@ func runLocked(
 	defer catchSIGPIPE()()
 	connecting, connected := f.connectContext(ctx)
 	defer connected()
-	answered := showProgress(out, maxProgressInterval, "no answer from the cluster yet; retrying until --timeout")
+	responded := showProgress(out, maxProgressInterval, "no answer from the cluster yet; retrying until --timeout")
 	c, err := conn.Open(connecting)
-	answered()
+	responded()
 	if err != nil {
 		return err
 	}
@@ -312,7 +312,7 @@ func runLocked(
 		return conflictExit(out, err, f)
 	}
 	defer j.cleanUp(ctx)
-	if due, err := j.beginTick(ctx); !due {
+	if due, err := j.beginRun(ctx); !due {
 		return err
 	}
 	return j.run(ctx, lockedjob.Command{Path: executable, Args: command, KillDaemons: f.killDaemons}, requested, borrowed)
@@ -389,7 +389,7 @@ func requestLocks[T client.Grants | client.Lease](
 		if own := heldByOuter(c, err); own != "" && f.skip { // otherwise the command would be skipped silently, every time
 			return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(w.paths, ", "), ownLockError(own))
 		}
-		return got, explainRefusal(ctx, out, c, w.paths, err, f)
+		return got, explainRejection(ctx, out, c, w.paths, err, f)
 	}
 	request := []client.LockOption{client.WithPriority(f.priority)}
 	if f.waitSet {
@@ -407,7 +407,7 @@ func requestLocks[T client.Grants | client.Lease](
 	if f.skip && errors.Is(err, client.ErrTimeout) { // a timeout does not name the holder
 		got, err = send(ctx, client.WithWait(0), client.WithPriority(f.priority))
 	}
-	return got, explainRefusal(ctx, out, c, w.paths, err, f)
+	return got, explainRejection(ctx, out, c, w.paths, err, f)
 }
 
 // warnOfExpiry warns if the client's certificate expires within a week. Cron mails the warning, so it is seen even on a machine

@@ -24,13 +24,13 @@ func lossReason(session *client.Session, all *client.Grants) string {
 	if session.ValidUntil().Sub(all.HeldUntil()) > holdSlack {
 		return "its --hold ends"
 	}
-	if refused := session.Refusal(); refused != nil {
-		return cli.Message(refused)
+	if rejected := session.Rejection(); rejected != nil {
+		return cli.Message(rejected)
 	}
 	return "the service does not answer"
 }
 
-// keepOrRelease releases persistent locks unless their command has run and failed. Then it leaves them, and
+// keepOrRelease releases persistent locks unless their command has failed. Then it leaves them, and
 // they stay locked after the session has ended.
 func keepOrRelease(ctx context.Context, out cli.Output, c *client.Cluster, all *client.Grants, failed bool) {
 	if failed {
@@ -69,10 +69,10 @@ func freePersistent(ctx context.Context, out cli.Output, c *client.Cluster, all 
 	return err
 }
 
-// withdraw ends a session that holds nothing, because its request for locks has failed with refusal.
-func withdraw(out cli.Output, session *client.Session, refusal error) {
+// withdraw ends a session that holds nothing, because its request for locks has failed with rejection.
+func withdraw(out cli.Output, session *client.Session, rejection error) {
 	timeout := cli.EndTimeout
-	if errors.Is(refusal, cli.ErrNoResponse) {
+	if errors.Is(rejection, cli.ErrNoResponse) {
 		timeout = outageEndTimeout
 	}
 	if cli.EndSessionWithin(session, timeout) != nil {

@@ -35,8 +35,8 @@ type job struct {
 	revoked context.Context
 	revoke  context.CancelFunc
 	over    chan struct{}
-	// tick is nil unless the job has started a tick.
-	tick *once.Run
+	// onceRun is nil unless the job has started a run.
+	onceRun *once.Run
 	// member is nil unless the job has joined a group.
 	member *members.Membership
 	// ended is set when the command has ended.
@@ -86,7 +86,9 @@ func (j *job) yield(ctx context.Context, g *client.Grant) {
 
 // run runs the command, and returns the error that sets the exit code. requested are all locks that the command runs under, and
 // borrowed are those that an outer command holds.
-func (j *job) run(ctx context.Context, command lockedjob.Command, requested []client.LockRequest, borrowed map[string]jobsocket.HeldLock) error {
+func (j *job) run(
+	ctx context.Context, command lockedjob.Command, requested []client.LockRequest, borrowed map[string]jobsocket.HeldLock,
+) error {
 	controls, err := jobsocket.Serve(sessionName(j.session.Cluster(), j.session.ID()), j.held...)
 	if err != nil {
 		j.out.Notef("the command cannot use lockstep convert and validate: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
@@ -97,9 +99,9 @@ func (j *job) run(ctx context.Context, command lockedjob.Command, requested []cl
 	maps.Copy(state, borrowed)
 	command.Env = environment(append(lockVariables(requested, state),
 		jobsocket.Variable+"="+controls.Path(), fmt.Sprintf("%s=%d", sessionVariable, j.session.ID()))...)
-	if j.tick != nil {
-		command.Env = slices.DeleteFunc(command.Env, func(v string) bool { return strings.HasPrefix(v, tickVariable+"=") })
-		command.Env = append(command.Env, tickVariable+"="+j.flags.once.id)
+	if j.onceRun != nil {
+		command.Env = slices.DeleteFunc(command.Env, func(v string) bool { return strings.HasPrefix(v, runIDVariable+"=") })
+		command.Env = append(command.Env, runIDVariable+"="+j.flags.once.id)
 	}
 	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Dir()
 	window := j.session.TTL() - j.session.Grace()
@@ -114,7 +116,7 @@ func (j *job) run(ctx context.Context, command lockedjob.Command, requested []cl
 	})
 	j.ended.Store(true)
 	j.failed = started && (outcome.Lost || outcome.Code != 0)
-	j.finishTick(ctx, started && !j.failed)
+	j.finishRun(ctx, started && !j.failed)
 	if outcome.Lost {
 		return j.lost(err)
 	}

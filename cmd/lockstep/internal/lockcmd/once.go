@@ -15,29 +15,29 @@ import (
 )
 
 const (
-	tickVariable = "LOCKSTEP_TICK"
-	// maxEarly is how long before its time a tick may run without a warning.
+	runIDVariable = "LOCKSTEP_RUN_ID"
+	// maxEarly is how long before its time a run may run without a warning.
 	maxEarly = 5 * time.Minute
-	// outagePause is the pause between two attempts to reach the cluster for a tick.
+	// outagePause is the pause between two attempts to reach the cluster for a run.
 	outagePause = time.Second
 )
 
 const onceHelp = `With --once ID, CMD runs at most once for that ID, however many hosts start it. The value of the
-first lock records the last 32 IDs, called ticks; "lockstep get PATH" shows them. Other hosts wait
-for the outcome, and exit silently with 0 if the tick is done. If it has failed or was never
-finished, they exit with 65, or run it again if they have --retry. CMD gets LOCKSTEP_TICK.
+first lock records the last 32 run IDs; "lockstep get PATH" shows them. Other hosts wait
+for the outcome, and exit silently with 0 if the run is done. If it has failed or was never
+finished, they exit with 65, or run it again if they have --retry. CMD gets LOCKSTEP_RUN_ID.
 
-With --once-per, the tick is the scheduled time nearest to this host's clock, such as
+With --once-per, the run ID is the scheduled time nearest to this host's clock, such as
 2027-01-31T02:00:00Z. Give it the schedule and the time zone of the cron job that starts
 lockstep: it does not wait for that time. It waits for the lock, and for a cluster that is down,
-until the next tick or the end of --wait.`
+until the next scheduled time or the end of --wait.`
 
 // onceFlags are the flags that let a command run once.
 type onceFlags struct {
-	// id is the tick. It is empty if the command runs each time.
+	// id is the run ID. It is empty if the command runs each time.
 	id, schedule, zone string
 	retry              bool
-	// at is the time of a scheduled tick.
+	// at is the time of a scheduled run.
 	at time.Time
 }
 
@@ -45,15 +45,15 @@ func (o *onceFlags) define(flags *pflag.FlagSet) {
 	flags.StringVar(&o.id, "once", "", "run CMD at most once for this `ID`, such as a release")
 	flags.StringVar(&o.schedule, "once-per", "", "run CMD at most once for each time of this cron `schedule`, such as '0 2 * * *'")
 	flags.StringVar(&o.zone, "time-zone", "UTC", "time `zone` of --once-per, such as Europe/Berlin; required unless this host uses UTC")
-	flags.BoolVar(&o.retry, "retry", false, "with --once or --once-per: also run a tick that has failed or was never finished")
+	flags.BoolVar(&o.retry, "retry", false, "with --once or --once-per: also run a run that has failed or was never finished")
 }
 
-// chooseTick checks the flags of onceFlags, and sets the tick. first is the lock that has the record.
-func (f *lockFlags) chooseTick(flags *pflag.FlagSet, first client.LockRequest) error {
+// chooseRunID checks the flags of onceFlags, and sets the run ID. first is the lock that has the record.
+func (f *lockFlags) chooseRunID(flags *pflag.FlagSet, first client.LockRequest) error {
 	named, scheduled := flags.Changed("once"), flags.Changed("once-per")
 	switch {
 	case named && scheduled:
-		return cli.Usagef("lockstep lock: --once and --once-per both set the tick: choose one")
+		return cli.Usagef("lockstep lock: --once and --once-per both set the run ID: choose one")
 	case flags.Changed("time-zone") && !scheduled:
 		return cli.Usagef("lockstep lock: --time-zone needs --once-per")
 	case f.once.retry && !named && !scheduled:
@@ -63,13 +63,13 @@ func (f *lockFlags) chooseTick(flags *pflag.FlagSet, first client.LockRequest) e
 	case f.reentrant:
 		return cli.Usagef("lockstep lock: a command that runs once needs a lock of its own: remove --reentrant")
 	case f.withDefaults(first).Mode != client.ModeExclusive:
-		return cli.Usagef("lockstep lock: the first lock, %s, records the ticks and must be exclusive: name other locks after it, "+
+		return cli.Usagef("lockstep lock: the first lock, %s, records the run IDs and must be exclusive: name other locks after it, "+
 			"such as shared:/b", first.Path)
 	case scheduled && !flags.Changed("time-zone") && !usesUTC(f.began):
 		return cli.Usagef("lockstep lock: this host does not use UTC, so --once-per needs the zone in which the job is scheduled: " +
 			"add --time-zone with a name such as Europe/Berlin, or UTC")
 	case scheduled:
-		return f.chooseScheduledTick()
+		return f.chooseScheduledRunID()
 	}
 	if err := once.CheckID(f.once.id); err != nil {
 		return cli.Usagef("lockstep lock: --once: %w", err)
@@ -87,7 +87,7 @@ func usesUTC(now time.Time) bool {
 	return true
 }
 
-func (f *lockFlags) chooseScheduledTick() error {
+func (f *lockFlags) chooseScheduledRunID() error {
 	s, err := schedule.Parse(f.once.schedule, f.once.zone, f.began)
 	if err != nil {
 		return cli.Usagef("lockstep lock: --once-per %s: %w", prose.ShellQuote(f.once.schedule), err)
@@ -101,14 +101,14 @@ func (f *lockFlags) chooseScheduledTick() error {
 	return nil
 }
 
-// runOnce is runLocked for a tick. It tries again during an outage, until --wait ends: the record makes that safe.
+// runOnce is runLocked for a run ID. It tries again during an outage, until --wait ends: the record makes that safe.
 func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []client.LockRequest, command []string, f lockFlags) error {
 	deadline := f.began.Add(f.wait)
 	for tries := 0; ; tries++ {
 		err := runLocked(ctx, conn, out, locks, command, f)
 		over := time.Until(deadline) <= outagePause
 		if ctx.Err() == nil && (errors.Is(err, client.ErrTimeout) || over && errors.Is(err, client.ErrUnavailable)) {
-			out.Notef("the tick %s has not run on this host; to see what has run: lockstep get %s", f.once.id, prose.ShellQuote(locks[0].Path))
+			out.Notef("run %s has not started on this host; to see what has run: lockstep get %s", f.once.id, prose.ShellQuote(locks[0].Path))
 		}
 		if !isOutage(err) || ctx.Err() != nil || over {
 			return err
@@ -131,7 +131,7 @@ func isOutage(err error) bool {
 	return errors.Is(err, cli.ErrNoResponse) || client.Retryable(err) && !lasting
 }
 
-// isDone reports whether the tick is done. A late host then need not wait for the run of a later tick.
+// isDone reports whether the run is done. A late host then need not wait for a later run.
 func (o onceFlags) isDone(ctx context.Context, conn *cli.Connector, out cli.Output, c *client.Client, path string) (bool, error) {
 	if o.id == "" {
 		return false, nil
@@ -147,12 +147,12 @@ func (o onceFlags) isDone(ctx context.Context, conn *cli.Connector, out cli.Outp
 
 func (o onceFlags) noteDone(out cli.Output) {
 	if isInteractive(out) {
-		out.Notef("the tick %s is done already: not running the command", o.id)
+		out.Notef("run %s is done already: not running the command", o.id)
 	}
 }
 
-// beginTick records the start of the job's tick, if it has one. It reports whether the command has to run.
-func (j *job) beginTick(ctx context.Context) (due bool, err error) {
+// beginRun records the start of the job's run, if it has one. It reports whether the command has to run.
+func (j *job) beginRun(ctx context.Context) (due bool, err error) {
 	o := j.flags.once
 	if o.id == "" {
 		return true, nil
@@ -161,30 +161,30 @@ func (j *job) beginTick(ctx context.Context) (due bool, err error) {
 	if o.retry {
 		options = append(options, once.WithRetry())
 	}
-	j.tick, err = once.Begin(ctx, j.client, j.held[0], o.id, options...)
+	j.onceRun, err = once.Begin(ctx, j.client, j.held[0], o.id, options...)
 	switch early := time.Until(o.at); {
 	case err != nil:
-	case j.tick == nil:
+	case j.onceRun == nil:
 		o.noteDone(j.out)
 	case early > maxEarly:
-		j.out.Notef("running the tick %s %v early; it will not run again at its time. For an extra run, leave --once-per out",
+		j.out.Notef("starting run %s %v early; it will not run again at its time. For an extra run, leave --once-per out",
 			o.id, early.Round(time.Minute))
 	}
-	return j.tick != nil, err
+	return j.onceRun != nil, err
 }
 
-// finishTick records the outcome of the job's tick, if it has one. The exit code stays that of the command.
-func (j *job) finishTick(ctx context.Context, succeeded bool) {
-	if j.tick == nil {
+// finishRun records the outcome of the job's run, if it has one. The exit code stays that of the command.
+func (j *job) finishRun(ctx context.Context, succeeded bool) {
+	if j.onceRun == nil {
 		return
 	}
 	ctx = context.WithoutCancel(ctx)
-	if !succeeded { // an unfinished tick has the same effect as a failed one, so this is not worth a long wait
+	if !succeeded { // an unfinished run has the same effect as a failed one, so this is not worth a long wait
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, cli.EndTimeout)
 		defer cancel()
 	}
-	if err := j.tick.Finish(ctx, succeeded); err != nil {
-		j.out.Notef("the tick may count as unfinished: %s", cli.Message(err))
+	if err := j.onceRun.Finish(ctx, succeeded); err != nil {
+		j.out.Notef("the run may count as unfinished: %s", cli.Message(err))
 	}
 }

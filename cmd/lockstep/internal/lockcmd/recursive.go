@@ -34,7 +34,7 @@ func (f *recursiveFlags) args(plain cobra.PositionalArgs, names ...string) cobra
 				return cli.Usagef("%s: --%s applies to one lock, and --recursive to many: choose one", cmd.CommandPath(), name)
 			}
 		}
-		// Unlike a listing, this refuses a slash at the end: "/jobs/$name" with an empty variable must not mean all jobs.
+		// Unlike a listing, this rejects a slash at the end: "/jobs/$name" with an empty variable must not mean all jobs.
 		if len(args) != len(names) || args[0] != "/" {
 			return cli.ExactArgs(names...)(cmd, args)
 		}

@@ -101,7 +101,7 @@ func (f lockFlags) withDefaults(r client.LockRequest) client.LockRequest {
 	return r
 }
 
-// covering returns a held lock that has all the rights of the wanted one, or nil. It may lie above the wanted one.
+// covering returns a held lock that has all the permissions of the wanted one, or nil. It may lie above the wanted one.
 func covering(ctx context.Context, c *client.Client, held []jobsocket.HeldLock, wanted client.LockRequest) (*jobsocket.HeldLock, error) {
 	for _, h := range held {
 		mode, err := client.ParseMode(h.Mode)

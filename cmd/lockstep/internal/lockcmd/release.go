@@ -41,7 +41,7 @@ other holders finish their work in their own way. The lock is not granted to any
 its holder may still act on it. A holder that does not answer loses the lock when its session
 expires.
 
-The holder of a lease learns of this only when its next extension is refused. The lock is free when
+The holder of a lease learns of this only when its next extension is rejected. The lock is free when
 it releases the lease, or when the lease ends. A lease without a TTL, such as Terraform's, does
 not end by itself, so the command does not wait for it. Use --now when its holder has stopped.
 
@@ -58,11 +58,11 @@ Locks above and below PATH stay with their holders. If nobody holds PATH itself,
 them.
 
 --recursive also takes the locks below PATH. It lists all grants first, and ends only those: a
-waiter that gets a lock meanwhile keeps it. It goes on after a refusal, and prints the outcome
+waiter that gets a lock meanwhile keeps it. It goes on after a rejection, and prints the outcome
 for each grant, also after Ctrl-C. --dry-run prints only the list. Locks above PATH are ignored.
 
 Exit codes: 0 all these grants have ended; 75 at least one has not, or only locks above or below
-PATH are held (without --recursive); 77 a right is missing.`,
+PATH are held (without --recursive); 77 a permission is missing.`,
 		Example: `  lockstep release @deploy.lock
   lockstep release /deploy --force --reason "the deployment is stuck"
   lockstep release /deploy --force --token 42     # only the holder with this token
@@ -114,7 +114,7 @@ PATH are held (without --recursive); 77 a right is missing.`,
 				return nil
 			}
 			if cause := context.Cause(ctx); errors.As(cause, new(cli.SignalError)) {
-				return cause // not the code of a refusal, so that a loop in the caller ends, too
+				return cause // not the code of a rejection, so that a loop in the caller ends, too
 			}
 			return cli.ExitError(cli.ExitNotAcquired)
 		})

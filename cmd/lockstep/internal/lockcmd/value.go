@@ -55,16 +55,16 @@ error. After a long one, it may skip to the present value.` + cli.StaleHelp,
 		if err != nil {
 			return err
 		}
-		answer := lockValue{Path: args[0], Value: lock.Value, Read: &read}
+		response := lockValue{Path: args[0], Value: lock.Value, Read: &read}
 		switch {
 		case *flags.Format != render.Table:
-			err = render.Document(out.Stdout, *flags.Format, answer)
-		case answer.Value != nil:
-			err = printData(out.Stdout, answer.Value.Data)
+			err = render.Document(out.Stdout, *flags.Format, response)
+		case response.Value != nil:
+			err = printData(out.Stdout, response.Value.Data)
 		default:
 			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], prose.ShellQuote(args[0]))
 		}
-		if err == nil && answer.Value == nil {
+		if err == nil && response.Value == nil {
 			return cli.ExitError(cli.ExitFailure)
 		}
 		return err
@@ -110,15 +110,15 @@ the value.
 Anyone may write the value of a free lock. While the lock is held, only its exclusive holder
 may write, by its token. A command run by "lockstep lock PATH" uses its own token by default,
 also after "lockstep convert"; within a nested "lockstep lock" it needs --token. Once the lock
-is lost, the service refuses writes with that token.
+is lost, the service rejects writes with that token.
 
 With an empty VALUE, --recursive also clears the values below PATH. It lists them first, and
-leaves those that change afterwards, and those of held locks. It goes on after a refusal, and
+leaves those that change afterwards, and those of held locks. It goes on after a rejection, and
 prints the outcome for each value, also after Ctrl-C. --dry-run prints only the list.
 
 Exit codes: 75 nothing was written, because the lock is held or the value does not have the
 version given by --if-version; 76 the token's grant has ended. With --recursive: 75 a listed
-value was not cleared; 77 a right is missing.`,
+value was not cleared; 77 a permission is missing.`,
 		Example: `  lockstep set /config/limit 100
   lockstep set /config "" --recursive --dry-run
   lockstep lock /deploy -- sh -c 'lockstep set /deploy "$(hostname)" --until-released; ./deploy.sh'
@@ -189,11 +189,11 @@ func setValue(
 			_, err = fmt.Fprintln(out.Stdout, version)
 			return err
 		}
-		answer := lockValue{Path: path}
+		response := lockValue{Path: path}
 		if version != 0 {
-			answer.Value = &client.Value{Data: data, Version: version}
+			response.Value = &client.Value{Data: data, Version: version}
 		}
-		return render.Document(out.Stdout, format, answer)
+		return render.Document(out.Stdout, format, response)
 	}
 	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
 		return cli.AtOwner(ctx, c, path, func(owner *client.Cluster) error { return set(ctx, owner) })

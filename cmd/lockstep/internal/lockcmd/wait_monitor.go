@@ -142,8 +142,8 @@ func (w *waitMonitor) silenceError() error {
 	if w.session == nil {
 		return cli.ErrNoResponse
 	}
-	if refused := w.session.Refusal(); refused != nil {
-		return refused
+	if rejected := w.session.Rejection(); rejected != nil {
+		return rejected
 	}
 	return cli.ErrNoResponse
 }
@@ -315,7 +315,7 @@ func printHolder(ctx context.Context, out cli.Output, c *client.Cluster, paths [
 // outerSessions returns the sessions of the enclosing "lockstep lock" commands. It ignores a handle in the environment, because
 // daemons inherit it.
 func outerSessions(c *client.Cluster) (sessions []client.SessionID) {
-	now, _ := queryOuter(context.Background(), jobsocket.Request{}) // without an answer, this process runs under none
+	now, _ := queryOuter(context.Background(), jobsocket.Request{}) // without a response, this process runs under none
 	for _, outer := range now.Above {
 		id, err := strconv.ParseUint(outer.Session[strings.LastIndexByte(outer.Session, ':')+1:], 10, 64)
 		if session := client.SessionID(id); err == nil && outer.Session == sessionName(c, session) {
@@ -355,7 +355,7 @@ func heldByOuter(c *client.Cluster, err error) string {
 	return ""
 }
 
-// holderOf returns the holder that caused a refusal, or nil.
+// holderOf returns the holder that caused a rejection, or nil.
 func holderOf(err error) *client.GrantInfo {
 	if e, is := errors.AsType[*client.Error](err); is {
 		return e.Holder

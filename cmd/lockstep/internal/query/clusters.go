@@ -31,16 +31,16 @@ func Owners(ctx context.Context, c *client.Client, prefix string, options ...cli
 	return []*client.Cluster{owner}, err
 }
 
-// isSpread asks all clusters whether a prefix is a spread namespace, and waits only for the first answer.
+// isSpread asks all clusters whether a prefix is a spread namespace, and waits only for the first response.
 func isSpread(ctx context.Context, all []*client.Cluster, prefix string) bool {
-	ctx, answered := context.WithCancel(ctx)
-	defer answered()
+	ctx, responded := context.WithCancel(ctx)
+	defer responded()
 	spread := make([]bool, len(all))
 	Each(all, func(i int, c *client.Cluster) error {
 		table, _, err := admin.New(c).Routes(ctx, client.ReadStale(client.AnyAge))
 		if table != nil && table.Confirmed {
 			spread[i] = table.Routes.IsSpread(prefix)
-			answered()
+			responded()
 		}
 		return err
 	})

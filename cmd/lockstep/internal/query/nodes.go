@@ -67,7 +67,7 @@ func Statuses(ctx context.Context, c *client.Cluster, members []client.Member, t
 			defer cancel()
 			status, err := admin.New(c).Status(ctx, m.Address)
 			nodes[i].OtherProtocol = errors.Is(err, client.ReasonVersion)
-			nodes[i].Silent = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].OtherProtocol
+			nodes[i].Unreachable = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].OtherProtocol
 			switch {
 			case err == nil:
 				nodes[i] = memberStatus(m, &status)
@@ -85,14 +85,14 @@ func Statuses(ctx context.Context, c *client.Cluster, members []client.Member, t
 // AskThroughEndpoint adds the status of the nodes that are silent at their own addresses, as far as the node that the client is
 // connected to can get it. The endpoint may be a tunnel or a proxy. It takes a small part of the timeout for each node.
 func AskThroughEndpoint(ctx context.Context, c *client.Cluster, nodes []render.Node, timeout time.Duration) {
-	if !slices.ContainsFunc(nodes, Silent) {
+	if !slices.ContainsFunc(nodes, Unreachable) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout/6)
 	defer cancel()
 	cluster, _ := admin.New(c).Cluster(ctx) // otherwise the nodes stay silent
 	for _, found := range cluster.Nodes {
-		i := slices.IndexFunc(nodes, func(n render.Node) bool { return n.Silent && n.Node == found.Node })
+		i := slices.IndexFunc(nodes, func(n render.Node) bool { return n.Unreachable && n.Node == found.Node })
 		if i < 0 || found.Status == nil {
 			continue
 		}
@@ -114,5 +114,5 @@ func memberStatus(m client.Member, status *admin.Status) render.Node {
 		"if this is the machine of %s, restore its own configuration, certificates and data", status.Node, m.Node)}
 }
 
-// Silent reports whether nothing answered at the node's address.
-func Silent(n render.Node) bool { return n.Silent }
+// Unreachable reports whether nothing answered at the node's address.
+func Unreachable(n render.Node) bool { return n.Unreachable }

@@ -15,8 +15,8 @@ import (
 const (
 	// maxInFlight bounds the concurrent requests.
 	maxInFlight = 32
-	// answerGrace is how long requests in flight may still be answered after an interruption.
-	answerGrace = time.Second
+	// responseGrace is how long requests in flight may still be answered after an interruption.
+	responseGrace = time.Second
 	// progressInterval is the time between two reports of progress.
 	progressInterval = time.Second
 )
@@ -30,8 +30,8 @@ const (
 	Ended     Outcome = "ended"
 	Asked     Outcome = "asked" // the grant is revoked, and is not known to have ended
 	Cleared   Outcome = "cleared"
-	Refused   Outcome = "refused"
-	Unknown   Outcome = "unknown" // the request got no answer
+	Rejected  Outcome = "rejected"
+	Unknown   Outcome = "unknown" // the request got no response
 )
 
 // Item is a grant or a value.
@@ -82,13 +82,13 @@ func (c *Change) scan(ctx context.Context, visit func(client.LockInfo)) error {
 // request changes one item.
 type request func(context.Context, *Item) (Outcome, error)
 
-// apply sends a request for each untouched item. It goes on after a refusal. Any other error stops it.
+// apply sends a request for each untouched item. It goes on after a rejection. Any other error stops it.
 func (c *Change) apply(ctx context.Context, send request) error {
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(maxInFlight)
-	answering, abandon := context.WithCancel(context.WithoutCancel(ctx))
+	responding, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
-	context.AfterFunc(running, func() { time.AfterFunc(answerGrace, abandon) })
+	context.AfterFunc(running, func() { time.AfterFunc(responseGrace, abandon) })
 	var done atomic.Int64
 	defer repeat(func() { c.Out.Notef("%d of %d %s", done.Load(), len(c.items), c.noun) })()
 	for i := 0; i < len(c.items) && running.Err() == nil; i++ {
@@ -96,7 +96,7 @@ func (c *Change) apply(ctx context.Context, send request) error {
 		group.Go(func() error {
 			defer done.Add(1)
 			if item.Outcome == Untouched && running.Err() == nil {
-				return c.applyOne(answering, item, send)
+				return c.applyOne(responding, item, send)
 			}
 			return nil
 		})
@@ -117,7 +117,7 @@ func (c *Change) applyOne(ctx context.Context, item *Item, send request) error {
 	item.forbidden = errors.Is(err, client.ReasonForbidden)
 	switch {
 	case item.forbidden, errors.Is(err, client.ErrHeld), errors.Is(err, client.ReasonValueChanged):
-		item.Outcome = Refused
+		item.Outcome = Rejected
 		return nil
 	case errors.Is(err, client.ErrOutcomeUnknown), errors.Is(err, client.ErrSessionExpired):
 		item.Outcome = Unknown
@@ -167,6 +167,6 @@ func (c *Change) openSessions(ctx context.Context, command string) (sessions, er
 // end ignores errors, because the sessions hold no lock.
 func (all sessions) end() {
 	for _, s := range all {
-		_ = cli.EndSessionWithin(s, answerGrace)
+		_ = cli.EndSessionWithin(s, responseGrace)
 	}
 }

@@ -10,12 +10,12 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// Take takes one grant from its holder, and reports whether it has ended.
-type Take func(ctx context.Context, s *client.Session, path string, token client.Token) (ended bool, err error)
+// RevokeFunc takes one grant from its holder, and reports whether it has ended.
+type RevokeFunc func(ctx context.Context, s *client.Session, path string, token client.Token) (ended bool, err error)
 
 // Release takes the grants from their holders, and waits until they have ended. It returns the error that has stopped it early,
 // if any.
-func (c *Change) Release(ctx context.Context, take Take) error {
+func (c *Change) Release(ctx context.Context, take RevokeFunc) error {
 	c.noun = "grants"
 	// The listing must be complete first: a release may grant a lock on a later page to a waiter.
 	err := c.scan(ctx, func(l client.LockInfo) {
@@ -90,7 +90,7 @@ func (c *Change) refresh(ctx context.Context) (pending int, err error) {
 		item := &c.items[i]
 		now := held[idOf(item.Grant)]
 		delete(held, idOf(item.Grant))
-		if item.Outcome == Refused {
+		if item.Outcome == Rejected {
 			continue
 		}
 		if now == nil {

@@ -34,7 +34,7 @@ func (c *Change) Report(ctx context.Context, format render.Format, stopped error
 		c.Out.Notef("stopped early; to see what is left, run the command again with --dry-run")
 		return stopped
 	case slices.ContainsFunc(c.items, func(item Item) bool { return item.forbidden }):
-		c.Out.Notef("see your rights: lockstep acl")
+		c.Out.Notef("see your permissions: lockstep acl")
 		return cli.ExitError(cli.ExitNotPermitted)
 	case !c.DryRun && counts[Ended]+counts[Cleared] < len(c.items):
 		return cli.ExitError(cli.ExitNotAcquired)
@@ -77,7 +77,7 @@ func (item Item) describe() string {
 
 func (c *Change) summarize(counts map[Outcome]int) {
 	var parts []string
-	for _, o := range []Outcome{Ended, Cleared, Asked, Refused, Unknown, Untouched} {
+	for _, o := range []Outcome{Ended, Cleared, Asked, Rejected, Unknown, Untouched} {
 		if counts[o] > 0 {
 			parts = append(parts, fmt.Sprint(counts[o], " ", o))
 		}

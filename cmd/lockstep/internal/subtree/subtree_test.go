@@ -90,7 +90,7 @@ func (w *world) ends(ctx context.Context, stopped error, code int, text string) 
 }
 
 func (w *world) restrict(acl admin.ACL) {
-	acl.Rules = append(acl.Rules, admin.AccessRule{Principal: "operator", Path: "/", Rights: admin.RightAdmin})
+	acl.Rules = append(acl.Rules, admin.AccessRule{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin})
 	require.NoError(w.t, admin.New(w.operator).SetACL(w.t.Context(), acl, 0, false /* allowLockout */))
 }
 
@@ -100,7 +100,7 @@ func revoke(ctx context.Context, s *client.Session, path string, token client.To
 }
 
 // revokeAfter is like revoke, and calls event before request n. Later requests wait until event returns.
-func revokeAfter(n int64, event func()) Take {
+func revokeAfter(n int64, event func()) RevokeFunc {
 	var sent atomic.Int64
 	happened := make(chan struct{})
 	return func(ctx context.Context, s *client.Session, path string, token client.Token) (bool, error) {
@@ -158,14 +158,15 @@ func TestReleaseNamesTheGrantsThatHaveNotEnded(t *testing.T) {
 	})
 }
 
-func TestReleaseGoesOnWhereItHasTheRight(t *testing.T) {
+func TestReleaseGoesOnWhereItHasThePermission(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.hold(append(numbered(100), "/a/own", "/hidden")...)
 		w.restrict(admin.ACL{Rules: []admin.AccessRule{
-			{Principal: "ann", Path: "/a", Rights: admin.RightRead}, {Principal: "ann", Path: "/a/own", Rights: admin.RightForce},
+			{Principal: "ann", Path: "/a", Permissions: admin.PermissionRead},
+			{Principal: "ann", Path: "/a/own", Permissions: admin.PermissionForce},
 		}})
 		w.Path = "/"
-		w.ends(t.Context(), w.Release(t.Context(), revoke), cli.ExitNotPermitted, ": 1 ended, 100 refused\n")
+		w.ends(t.Context(), w.Release(t.Context(), revoke), cli.ExitNotPermitted, ": 1 ended, 100 rejected\n")
 		assert.NotContains(t, w.printed.String(), "hidden")
 		assert.Len(t, w.left(), 101)
 	})
@@ -201,7 +202,7 @@ func TestClearCoversAllPagesAndLeavesHeldLocks(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.set(append(numbered(client.DefaultPageSize), "/a/held", "/ab")...)
 		w.hold("/a/held")
-		w.ends(t.Context(), w.Clear(t.Context()), cli.ExitNotAcquired, ": 1000 cleared, 1 refused\n")
+		w.ends(t.Context(), w.Clear(t.Context()), cli.ExitNotAcquired, ": 1000 cleared, 1 rejected\n")
 		assert.Equal(t, []string{"/a/held", "/ab"}, w.left())
 	})
 }
@@ -210,11 +211,11 @@ func TestClearUnderAQuotaShowsProgressAndLeavesNewerValues(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.set(numbered(400)...)
 		w.restrict(admin.ACL{
-			Rules:  []admin.AccessRule{{Principal: "ann", Path: "/a", Rights: admin.RightValue}},
+			Rules:  []admin.AccessRule{{Principal: "ann", Path: "/a", Permissions: admin.PermissionValue}},
 			Quotas: []admin.Quota{{Principal: "ann", Requests: 20}},
 		})
 		time.AfterFunc(2*time.Second, func() { w.set("/a/0399", "/a/new") })
-		w.ends(t.Context(), w.Clear(t.Context()), cli.ExitNotAcquired, ": 399 cleared, 1 refused\n")
+		w.ends(t.Context(), w.Clear(t.Context()), cli.ExitNotAcquired, ": 399 cleared, 1 rejected\n")
 		assert.Contains(t, w.printed.String(), " of 400 values\n")
 		assert.Equal(t, []string{"/a/0399", "/a/new"}, w.left())
 	})

@@ -28,7 +28,7 @@ type Config struct {
 	Explain func(error) string
 }
 
-// Run shows samples on a terminal until the user quits, the service refuses this client, or ctx ends. It restores the
+// Run shows samples on a terminal until the user quits, the service rejects this client, or ctx ends. It restores the
 // terminal in any case.
 func Run(ctx context.Context, cfg Config, terminal io.Writer) error {
 	last, err := tea.NewProgram(newScreen(ctx, cfg), tea.WithContext(ctx), tea.WithOutput(terminal), tea.WithoutSignalHandler()).Run()
@@ -36,7 +36,7 @@ func Run(ctx context.Context, cfg Config, terminal io.Writer) error {
 		return context.Cause(ctx)
 	}
 	if s, ok := last.(screen); ok && err == nil {
-		return s.refused
+		return s.rejected
 	}
 	return err
 }
@@ -49,8 +49,8 @@ type screen struct {
 	top           render.Top
 	known         bool
 	problem       string
-	// refused is why the service no longer answers this client, or nil.
-	refused error
+	// rejected is why the service no longer answers this client, or nil.
+	rejected error
 	// asked is the number of the sample that the screen waits for. A timer of an earlier one has no effect.
 	asked   int
 	pending bool
@@ -96,7 +96,7 @@ func (s screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case sampled:
 		s.problem, s.pending = "", false
 		if errors.Is(msg.err, client.ErrNotPermitted) {
-			s.refused = msg.err
+			s.rejected = msg.err
 			return s, tea.Quit
 		}
 		if msg.err != nil {

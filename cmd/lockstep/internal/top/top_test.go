@@ -61,7 +61,7 @@ func TestSamples(t *testing.T) {
 			assert.NoError(t, err)
 			third.Sort(render.ByQueue)
 			assert.Equal(t, "/jobs/7", third.Locks[0].Path)
-			assert.Equal(t, "/jobs/1-199", third.Locks[1].Path, "it has refused an attempt")
+			assert.Equal(t, "/jobs/1-199", third.Locks[1].Path, "it has rejected an attempt")
 			assert.Equal(t, "tester", third.Locks[0].Waiter)
 			assert.InDelta(t, 2, third.Locks[0].Waited.Seconds(), 0.1)
 		})
@@ -117,10 +117,10 @@ func TestScreen(t *testing.T) {
 		key  tea.Msg
 		want tea.Msg
 	}{
-		"q":                     {key('q'), tea.QuitMsg{}},
-		"ctrl-c":                {tea.KeyPressMsg{Code: 'c', Mod: tea.ModCtrl}, tea.QuitMsg{}},
-		"ctrl-z":                {tea.KeyPressMsg{Code: 'z', Mod: tea.ModCtrl}, tea.SuspendMsg{}},
-		"a refused certificate": {sampled{err: client.ErrNotPermitted}, tea.QuitMsg{}},
+		"q":                      {key('q'), tea.QuitMsg{}},
+		"ctrl-c":                 {tea.KeyPressMsg{Code: 'c', Mod: tea.ModCtrl}, tea.QuitMsg{}},
+		"ctrl-z":                 {tea.KeyPressMsg{Code: 'z', Mod: tea.ModCtrl}, tea.SuspendMsg{}},
+		"a rejected certificate": {sampled{err: client.ErrNotPermitted}, tea.QuitMsg{}},
 	} {
 		_, next := press(s, c.key)
 		if assert.NotNil(t, next, name) {

@@ -27,8 +27,8 @@ var ErrToken = errors.New("unusable token")
 
 // Access says who may see more than health and readiness.
 type Access struct {
-	// Everybody gives access without authentication.
-	Everybody bool
+	// Public gives access without authentication.
+	Public bool
 	// Token is the path of a file with a bearer token. The server reads it for each request that sends a
 	// token, so it can be replaced at any time.
 	Token string
@@ -72,7 +72,7 @@ func readToken(path string) (string, error) {
 	return token, nil
 }
 
-// protect returns a handler that authenticates all requests except those for the open paths. It refuses what a browser
+// protect returns a handler that authenticates all requests except those for the open paths. It rejects what a browser
 // sends for the pages of others.
 func (a Access) protect(next http.Handler, open []string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -80,7 +80,7 @@ func (a Access) protect(next http.Handler, open []string) http.Handler {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
-		if a.Everybody || slices.Contains(open, r.URL.Path) {
+		if a.Public || slices.Contains(open, r.URL.Path) {
 			if err := a.checkHost(r); err != nil {
 				http.Error(w, err.Error(), http.StatusForbidden)
 				return
@@ -102,7 +102,7 @@ var (
 	errWrongToken = errors.New("not permitted: the token does not match admin.token")
 )
 
-// check returns why a request is refused, or nil.
+// check returns why a request is rejected, or nil.
 func (a Access) check(r *http.Request) error {
 	if a.Token == "" && len(a.Principals) == 0 {
 		return errNobody

@@ -12,7 +12,7 @@ import (
 	"lockstep/engine/authz"
 )
 
-var errOtherSite = errors.New("refused: this request comes from a web page on another site; " +
+var errOtherSite = errors.New("rejected: this request comes from a web page on another site; " +
 	"enter the address yourself, or use a program other than a browser")
 
 // checkSite returns an error for a cross-site request from a browser. Such pages
@@ -44,6 +44,6 @@ func (a Access) checkHost(r *http.Request) error {
 	if known {
 		return nil
 	}
-	return fmt.Errorf("refused: %q is not a known name of this server; "+
+	return fmt.Errorf("rejected: %q is not a known name of this server; "+
 		"use an IP address or localhost, or add the name to admin.hosts", host)
 }

@@ -17,7 +17,7 @@ const (
 	// acceptPause is the shortest time between two connections. It bounds the CPU time that
 	// handshakes can take.
 	acceptPause = time.Millisecond
-	// requestPause is the same for two requests, also for those that are refused. A connection has one request at a time, so
+	// requestPause is the same for two requests, also for those that are rejected. A connection has one request at a time, so
 	// a probe waits for at most MaxConnections of these pauses.
 	requestPause = 4 * time.Millisecond
 	// requestTimeout bounds the time to read a request, idleTimeout the time between two requests, and

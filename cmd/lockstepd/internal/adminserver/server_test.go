@@ -30,7 +30,7 @@ func start(t *testing.T, cfg Config) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	cfg.Access.Identify = newAuthority(t).node(t)().Identify
+	cfg.Access.Identify = newCA(t).node(t)().Identify
 	cfg.Open = []string{"/healthz"}
 	s := New(cfg, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "secret") }),
 		slog.New(slog.DiscardHandler))
@@ -47,25 +47,25 @@ func write(t *testing.T, text string, mode os.FileMode) (path string) {
 	return path
 }
 
-// authority issues certificates for tests.
-type authority struct {
-	*certs.Authority
+// testCA issues certificates for tests.
+type testCA struct {
+	*certs.CA
 	ca certs.Pair
 }
 
 var hour = certs.Validity{Now: time.Now(), For: time.Hour}
 
-func newAuthority(t *testing.T) authority {
+func newCA(t *testing.T) testCA {
 	t.Helper()
-	a, err := certs.NewAuthority("test", hour)
+	a, err := certs.NewCA("test", hour)
 	require.NoError(t, err)
 	ca, err := a.Pair()
 	require.NoError(t, err)
-	return authority{a, ca}
+	return testCA{a, ca}
 }
 
 // node returns the function that returns a node's current credentials.
-func (a authority) node(t *testing.T) func() *certs.Credentials {
+func (a testCA) node(t *testing.T) func() *certs.Credentials {
 	t.Helper()
 	pair, err := a.IssueNode("n1", nil, hour)
 	require.NoError(t, err)
@@ -74,8 +74,8 @@ func (a authority) node(t *testing.T) func() *certs.Credentials {
 	return func() *certs.Credentials { return c }
 }
 
-// client returns the TLS configuration of a scraper that trusts the authority, with the certificate of a principal.
-func (a authority) client(t *testing.T, principal string) *tls.Config {
+// client returns the TLS configuration of a scraper that trusts the CA, with the certificate of a principal.
+func (a testCA) client(t *testing.T, principal string) *tls.Config {
 	t.Helper()
 	cfg := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: certs.NodeServerName}
 	require.True(t, cfg.RootCAs.AppendCertsFromPEM(a.ca.Cert))
@@ -108,7 +108,7 @@ func get(t *testing.T, cfg *tls.Config, url, bearer string) (status int, body st
 }
 
 func TestAccess(t *testing.T) {
-	a, foreign := newAuthority(t), newAuthority(t)
+	a, foreign := newCA(t), newCA(t)
 	file := write(t, token+"\n", 0o600)
 	both := Access{Token: file, Principals: []string{"prometheus"}}
 	revoked := both
@@ -149,7 +149,7 @@ func TestAccess(t *testing.T) {
 			assert.Contains(t, body, c.says)
 		})
 	}
-	t.Run("certificate of another authority", func(t *testing.T) {
+	t.Run("certificate of another CA", func(t *testing.T) {
 		address := start(t, Config{TLS: TLS(a.node(t), nil), Access: both})
 		cfg := foreign.client(t, "prometheus")
 		cfg.RootCAs = a.client(t, "").RootCAs
@@ -157,7 +157,7 @@ func TestAccess(t *testing.T) {
 		require.Error(t, err)
 	})
 	t.Run("everybody", func(t *testing.T) {
-		status, body, err := get(t, nil, "http://"+start(t, Config{Access: Access{Everybody: true}})+"/metrics", "")
+		status, body, err := get(t, nil, "http://"+start(t, Config{Access: Access{Public: true}})+"/metrics", "")
 		require.NoError(t, err)
 		assert.Equal(t, http.StatusOK, status)
 		assert.Equal(t, "secret", body)
@@ -166,8 +166,8 @@ func TestAccess(t *testing.T) {
 
 // Every web page can make its readers' browsers send requests to this machine, under any name that its owner has.
 func TestRequestsOfWebPages(t *testing.T) {
-	a := newAuthority(t)
-	everybody, behindProxy := Access{Everybody: true}, Access{Everybody: true, Hosts: []string{"Metrics.example", "locks-*"}}
+	a := newCA(t)
+	everybody, behindProxy := Access{Public: true}, Access{Public: true, Hosts: []string{"Metrics.example", "locks-*"}}
 	withToken := Access{Token: write(t, token, 0o600)}
 	for name, c := range map[string]struct {
 		access             Access
@@ -241,7 +241,7 @@ func TestCheckToken(t *testing.T) {
 
 // The server's own certificate can be replaced while it runs, and a half-written one does no harm.
 func TestOwnCertificate(t *testing.T) {
-	a, public := newAuthority(t), newAuthority(t)
+	a, public := newCA(t), newCA(t)
 	pair, err := public.IssueNode("web", nil, hour)
 	require.NoError(t, err)
 	cert, key := write(t, string(pair.Cert), 0o600), write(t, string(pair.Key), 0o600)
@@ -285,7 +285,7 @@ func TestNewConnectionsReplaceTheOldest(t *testing.T) {
 	}
 }
 
-// A web page or an unauthenticated peer could keep a processor busy with requests that are refused.
+// A web page or an unauthenticated peer could keep a processor busy with requests that are rejected.
 func TestRequestsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		handler := New(Config{}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).http.Handler

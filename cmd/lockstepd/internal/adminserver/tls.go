@@ -8,7 +8,7 @@ import (
 )
 
 // TLS returns a configuration for clients that may have no certificate, such as probes and scrapers with a
-// token. It accepts a client certificate only if the cluster's authority issued it. The server shows own, or the
+// token. It accepts a client certificate only if the cluster's CA issued it. The server shows own, or the
 // node's certificate if own is nil.
 func TLS(node func() *certs.Credentials, own *Pair) *tls.Config {
 	const protocol = "http/1.1"

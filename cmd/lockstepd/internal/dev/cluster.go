@@ -57,14 +57,14 @@ type Config struct {
 type Health struct {
 	// Leader is the node that serves as leader with a quorum, or empty.
 	Leader string
-	// Answering is the number of nodes that answer.
-	Answering int
+	// Responding is the number of nodes that answer.
+	Responding int
 }
 
 // Deps are the dependencies of a cluster.
 type Deps struct {
-	// Program is the path of the lockstepd executable.
-	Program string
+	// Binary is the path of the lockstepd executable.
+	Binary string
 	// Ask returns the health of a running cluster.
 	Ask func(context.Context, localcluster.Layout, *localcluster.Plan) Health
 	// Out receives messages for the user and the nodes' output.
@@ -141,7 +141,7 @@ func (c *cluster) addChildren(s site, color bool) {
 			prefix = fmt.Sprintf("\x1b[%dm%s |\x1b[0m ", 36-len(c.children)%6, m.Node)
 		}
 		c.children = append(c.children, &child{
-			name: m.Node, path: c.deps.Program, layout: s.layout,
+			name: m.Node, path: c.deps.Binary, layout: s.layout,
 			args:   s.layout.Serve(m.Node, c.deps.Serve...),
 			output: &prefixer{mu: &c.out, w: c.deps.Out, prefix: []byte(prefix)},
 			say:    c.say,
@@ -240,7 +240,7 @@ func (c *cluster) announce(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		case health.Leader != "" && health.Answering >= len(c.plan.Members)-int(c.given.Load()):
+		case health.Leader != "" && health.Responding >= len(c.plan.Members)-int(c.given.Load()):
 			if len(c.others) > 0 {
 				if err := federate(ctx, c.sites()); err != nil {
 					c.say("The clusters could not be joined: %v. See `lockstep routes`.", err)
@@ -252,7 +252,7 @@ func (c *cluster) announce(ctx context.Context) {
 		case !told && time.Since(began) > healthTimeout:
 			told = true
 			c.say("The cluster is not healthy after %v: %d of %d nodes respond, the leader is %q. Use --log-level info to see why.",
-				healthTimeout, health.Answering, len(c.plan.Members), health.Leader)
+				healthTimeout, health.Responding, len(c.plan.Members), health.Leader)
 		}
 	}
 }
@@ -279,7 +279,7 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 		}
 		fmt.Fprintf(&b, "  %s  %s  admin http://%s%s\n", m.Node, m.Address, m.Admin, more)
 	}
-	lockstep := filepath.Join(filepath.Dir(c.deps.Program), "lockstep")
+	lockstep := filepath.Join(filepath.Dir(c.deps.Binary), "lockstep")
 	if wd, err := os.Getwd(); err == nil {
 		if relative, err := filepath.Rel(wd, lockstep); err == nil && !strings.HasPrefix(relative, "..") {
 			lockstep = "./" + relative
@@ -287,7 +287,8 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 	}
 	where := ""
 	// Without a flag, a configuration file or a variable may lead to another cluster.
-	if found, err := clientconfig.Find(clientconfig.Request{}); filepath.Clean(c.layout.Root) != "data" || err != nil || found.DataDir != "data" {
+	if found, err := clientconfig.Find(clientconfig.Request{}); filepath.Clean(c.layout.Root) != "data" || err != nil ||
+		found.DataDir != "data" {
 		where = " --data " + c.layout.Root
 	}
 	fmt.Fprintf(&b, "Try, in another terminal:\n"+

@@ -82,9 +82,9 @@ func deps(t *testing.T, out *output) Deps {
 	program, err := os.Executable()
 	require.NoError(t, err)
 	return Deps{
-		Program: program,
+		Binary: program,
 		Ask: func(_ context.Context, _ localcluster.Layout, p *localcluster.Plan) Health {
-			return Health{Leader: p.Members[0].Node, Answering: strings.Count(out.String(), "serves")}
+			return Health{Leader: p.Members[0].Node, Responding: strings.Count(out.String(), "serves")}
 		},
 		Out: out,
 	}
@@ -121,7 +121,8 @@ func (w *world) end(t *testing.T) error {
 // The suggested commands reach this cluster, even if a configuration file names another one.
 func TestBannerLeadsToThisCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey, clientconfig.EnvData, clientconfig.EnvCluster} {
+	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
+		clientconfig.EnvData, clientconfig.EnvCluster} {
 		t.Setenv(name, "")
 	}
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)
@@ -222,10 +223,10 @@ func TestEndsWhenAllHaveGivenUp(t *testing.T) {
 	err := <-w.result
 	w.result <- nil
 	require.Error(t, err)
-	assert.Contains(t, err.Error(), "refused its configuration")
+	assert.Contains(t, err.Error(), "rejected its configuration")
 }
 
-func TestRefusesADirectoryInUse(t *testing.T) {
+func TestRejectsADirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
 	w := start(t, Config{Data: dir, Nodes: 1, Ports: localcluster.DefaultPorts()})
 	w.eventually(t, "The cluster is healthy")

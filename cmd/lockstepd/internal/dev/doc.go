@@ -1,3 +1,3 @@
 // Package dev runs a whole cluster on this machine for development, in a directory that package localcluster
-// lays out. It restarts nodes that end unexpectedly, and refuses a data directory that is in use.
+// lays out. It restarts nodes that end unexpectedly, and rejects a data directory that is in use.
 package dev

@@ -42,7 +42,7 @@ func prepare(first localcluster.Layout, cfg Config) (sites []site, err error) {
 	layouts := []localcluster.Layout{first}
 	for i := 1; i < MaxClusters; i++ {
 		name := string(rune('a' + i))
-		layout := localcluster.Layout{Root: filepath.Join(first.Root, name), Name: name, Authority: first.PKI()}
+		layout := localcluster.Layout{Root: filepath.Join(first.Root, name), Name: name, CA: first.PKI()}
 		plan, err := layout.Plan()
 		if err != nil {
 			return nil, err

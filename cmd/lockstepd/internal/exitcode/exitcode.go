@@ -51,7 +51,7 @@ func (c Code) Meaning() string {
 	case Busy:
 		return "found its port or its data directory in use, or its address missing"
 	case Config:
-		return "refused its configuration: see its last log lines"
+		return "rejected its configuration: see its last log lines"
 	}
 	if c > 128 {
 		return fmt.Sprintf("was ended by signal %d", int(c)-128)

@@ -25,8 +25,8 @@ const timeout = 5 * time.Second
 type Node struct {
 	// Term and Index identify its last log entry. Both are 0 if the node does not say.
 	Term, Index, Epoch uint64
-	// Refuses is the reason why the node refused to answer, or "".
-	Refuses string
+	// Rejects is the reason why the node refused to answer, or "".
+	Rejects string
 }
 
 // Find asks the nodes at the given addresses, by name, and returns those that run with data of the cluster. A node that
@@ -73,7 +73,7 @@ func ask(ctx context.Context, network transport.Network, hello *lockstepv1.Hello
 func call(ctx context.Context, network transport.Network, from *lockstepv1.Hello, node, address string) (_ Node, runs bool) {
 	conn, err := network.Dial(ctx, address)
 	if err != nil {
-		return Node{Refuses: err.Error()}, errors.Is(err, transport.ErrRefused) || errors.Is(err, transport.ErrBusy)
+		return Node{Rejects: err.Error()}, errors.Is(err, transport.ErrRejected) || errors.Is(err, transport.ErrBusy)
 	}
 	defer conn.Close("only a call")
 	if conn.Peer().Node != node {
@@ -84,10 +84,10 @@ func call(ctx context.Context, network transport.Network, from *lockstepv1.Hello
 		FromNode: from.GetFromNode(), ToNode: node, Introduction: new(lockstepv1.Introduction),
 	})
 	if err != nil {
-		return Node{Refuses: err.Error()}, true
+		return Node{Rejects: err.Error()}, true
 	}
 	said := welcome.GetIntroduction()
 	return Node{
-		Term: said.GetLastTerm(), Index: said.GetLastIndex(), Epoch: welcome.GetEpoch(), Refuses: welcome.GetProblem().GetDetail(),
+		Term: said.GetLastTerm(), Index: said.GetLastIndex(), Epoch: welcome.GetEpoch(), Rejects: welcome.GetProblem().GetDetail(),
 	}, welcome.GetCluster() == from.GetCluster() && welcome.GetClusterId() != ""
 }

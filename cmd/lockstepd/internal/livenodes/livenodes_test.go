@@ -14,7 +14,7 @@ import (
 )
 
 // Whoever begins a new epoch beside a running majority splits the cluster. So any answer means that a node runs.
-func TestRefusalsAreSignsOfLife(t *testing.T) {
+func TestRejectionsAreSignsOfLife(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodestest.Start(t, nodestest.Config{})
 		defer c.Stop()
@@ -27,11 +27,11 @@ func TestRefusalsAreSignsOfLife(t *testing.T) {
 			run := ask(t.Context(), c.Net().Host(who, identity), &lockstepv1.Hello{Cluster: nodestest.Name, FromNode: identity.Node}, addresses)
 			for _, node := range []string{"n1", "n2"} {
 				assert.Contains(t, run, node, who)
-				assert.Equal(t, who == "a member", run[node].Refuses == "", "%s: %+v", who, run[node])
+				assert.Equal(t, who == "a member", run[node].Rejects == "", "%s: %+v", who, run[node])
 				assert.Equal(t, who == "a member", run[node].Index > 0, "%s: %+v", who, run[node])
 			}
 			assert.NotContains(t, run, "n3", "it is silent")
-			assert.Equal(t, who == "a stranger", run["n4"].Refuses != "", "another node answers there")
+			assert.Equal(t, who == "a stranger", run["n4"].Rejects != "", "another node answers there")
 		}
 	})
 }

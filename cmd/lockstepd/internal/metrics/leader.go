@@ -19,14 +19,14 @@ import (
 type leaderMetrics struct {
 	commits, batches, handoffs prometheus.Observer
 	commands                   counts[reflect.Type]
-	refusals                   counts[engine.Reason]
+	rejections                 counts[engine.Reason]
 	leasesEnded                counts[engine.EndReason]
 	stale                      *prometheus.CounterVec
 	events                     map[engine.EventKind]prometheus.Counter
 	acquired, held, queued     *prometheus.HistogramVec
 	waitsFailed, grantsEnded   *prometheus.CounterVec
 	leasesExpired              *prometheus.CounterVec
-	attemptsRefused            *prometheus.CounterVec
+	attemptsRejected           *prometheus.CounterVec
 	ignore                     ignored
 	labels                     *namespaceLabels
 	namespaces                 map[string]*namespace
@@ -43,8 +43,8 @@ func newLed(m *Metrics) leaderMetrics {
 			"commands that one log entry committed together", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues(),
 		handoffs: m.histogram("lockstep_handoff_duration_seconds",
 			"time from closing the batch that freed a lock until the next request in its queue got the lock", fast).WithLabelValues(),
-		commands: countsOf(m.counter("lockstep_commands_total", "commands that the leader applied", "command"), nameOf),
-		refusals: countsOf(m.counter("lockstep_refusals_total", "commands that the leader refused", "reason"), label[engine.Reason]),
+		commands:   countsOf(m.counter("lockstep_commands_total", "commands that the leader applied", "command"), nameOf),
+		rejections: countsOf(m.counter("lockstep_rejections_total", "commands that the leader rejected", "reason"), label[engine.Reason]),
 		stale: m.counter("lockstep_rejected_tokens_total",
 			"requests that nodes rejected because the grant of their fencing token had ended", "command"),
 		events: map[engine.EventKind]prometheus.Counter{
@@ -66,10 +66,10 @@ func newLed(m *Metrics) leaderMetrics {
 		grantsEnded: m.counter("lockstep_grants_ended_total",
 			"grants that ended, such as `released` or `session_expired`", namespaceLabel, "reason"),
 		leasesEnded: countsOf(m.counter("lockstep_lease_grants_ended_total",
-			"grants of leases that ended: `released`, `hold_ended` after the TTL, `abandoned` or `broken`", "reason"), label[engine.EndReason]),
+			"grants of leases that ended: `released`, `hold_expired` after the TTL, `abandoned` or `broken`", "reason"), label[engine.EndReason]),
 		leasesExpired: m.counter("lockstep_leases_expired_total",
 			"grants of leases and Redis keys whose TTL ran out, except in `alerts.ignore`", namespaceLabel),
-		attemptsRefused: m.counter("lockstep_attempts_refused_total",
+		attemptsRejected: m.counter("lockstep_attempts_rejected_total",
 			"requests that found a lock taken and did not wait: tries, leases, Terraform and Redis", namespaceLabel),
 		ignore:     m.ignore,
 		labels:     &namespaceLabels{named: map[string]bool{}},
@@ -78,7 +78,7 @@ func newLed(m *Metrics) leaderMetrics {
 	for _, command := range []string{"release", "convert", "set_value"} {
 		l.stale.WithLabelValues(command) // Prometheus misses the first increase of a series that did not exist
 	}
-	for _, reason := range []engine.EndReason{engine.EndReleased, engine.EndHoldEnded, engine.EndAbandoned, engine.EndBroken} {
+	for _, reason := range []engine.EndReason{engine.EndReleased, engine.EndHoldExpired, engine.EndAbandoned, engine.EndBroken} {
 		l.leasesEnded.of(reason)
 	}
 	return l
@@ -111,9 +111,9 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 	}
 }
 
-// AttemptRefused implements serve.Meter.
-func (m *Metrics) AttemptRefused(path string) {
-	m.led.attemptsRefused.WithLabelValues(m.led.labels.of(lockpath.Namespace(path))).Inc()
+// AttemptRejected implements serve.Meter.
+func (m *Metrics) AttemptRejected(path string) {
+	m.led.attemptsRejected.WithLabelValues(m.led.labels.of(lockpath.Namespace(path))).Inc()
 }
 
 // decided counts a command and its result.
@@ -123,8 +123,8 @@ func (l *leaderMetrics) decided(c engine.Command, result engine.Result) {
 	switch r := result.(type) {
 	case *engine.Queued:
 		l.namespace(pathOf(c)).queued.Observe(float64(r.Ahead) + 1)
-	case *engine.Refused:
-		l.refusals.of(r.Reason).Inc()
+	case *engine.Rejected:
+		l.rejections.of(r.Reason).Inc()
 		if r.Reason == engine.ReasonNotHolder {
 			l.stale.WithLabelValues(nameOf(t)).Inc()
 		}
@@ -147,7 +147,7 @@ func (l *leaderMetrics) event(ev *engine.Event, closed, now engine.LogTime) {
 		n.grantsEnded.of(ev.Reason).Inc()
 		if ev.Client != nil && ev.Client.Lease {
 			l.leasesEnded.of(ev.Reason).Inc()
-			if ev.Reason == engine.EndHoldEnded && !l.ignore.has(ev.Path) {
+			if ev.Reason == engine.EndHoldExpired && !l.ignore.has(ev.Path) {
 				n.leasesExpired.Inc()
 			}
 		}

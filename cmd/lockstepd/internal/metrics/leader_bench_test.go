@@ -39,7 +39,7 @@ func BenchmarkScrape(b *testing.B) {
 	}
 	m.Attach(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Ready: func() error { return nil },
-		Lag: func() serve.Lag { return serve.Lag{} }, RefusedCertificates: func() uint64 { return 0 },
+		Lag: func() serve.Lag { return serve.Lag{} }, RejectedCertificates: func() uint64 { return 0 },
 		Blocked:  func() serve.Blocked { return serve.Blocked{} },
 		DiskFree: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },
 	})

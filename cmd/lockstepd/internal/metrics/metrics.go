@@ -38,8 +38,8 @@ type Deps struct {
 	Blocked func() serve.Blocked
 	// Lag asks the leader how far the node is behind.
 	Lag func() serve.Lag
-	// RefusedCertificates returns how many dialers were refused for their certificates.
-	RefusedCertificates func() uint64
+	// RejectedCertificates returns how many dialers were rejected for their certificates.
+	RejectedCertificates func() uint64
 	// DiskFree returns how many bytes can still be written to the file system of the data directory.
 	DiskFree func() (uint64, error)
 	// Certificates returns the certificates in use.

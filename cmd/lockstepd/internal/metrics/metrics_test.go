@@ -33,9 +33,9 @@ func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
 	m.Attach(Deps{
 		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Ready: node.Ready, Lag: node.Lag, Blocked: node.Blocked,
-		RefusedCertificates: func() uint64 { return 7 },
-		DiskFree:            func() (uint64, error) { return 4 << 30, nil },
-		Certificates:        func() []Certificate { return []Certificate{{"node", time.Unix(2e9, 0)}} },
+		RejectedCertificates: func() uint64 { return 7 },
+		DiskFree:             func() (uint64, error) { return 4 << 30, nil },
+		Certificates:         func() []Certificate { return []Certificate{{"node", time.Unix(2e9, 0)}} },
 	})
 	w := httptest.NewRecorder()
 	m.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
@@ -81,7 +81,7 @@ func TestMetricsOfALeader(t *testing.T) {
 		for series, want := range map[string]float64{
 			`lockstep_acquire_duration_seconds_count{lock_namespace="/jobs"}`:             2,
 			`lockstep_queue_length_count{lock_namespace="/jobs"}`:                         2,
-			`lockstep_attempts_refused_total{lock_namespace="/jobs"}`:                     1,
+			`lockstep_attempts_rejected_total{lock_namespace="/jobs"}`:                    1,
 			`lockstep_hold_duration_seconds_count{lock_namespace="/jobs"}`:                1,
 			`lockstep_waits_failed_total{lock_namespace="/jobs",reason="wait_timed_out"}`: 1,
 			`lockstep_grants_ended_total{lock_namespace="/jobs",reason="released"}`:       1,
@@ -160,7 +160,7 @@ func TestScrapeWithoutDisk(t *testing.T) {
 		m := New()
 		m.Attach(Deps{
 			Stats: c.Node("n1").Stats, Ready: c.Node("n1").Ready, Certificates: func() []Certificate { return nil },
-			Lag: c.Node("n1").Lag, Blocked: c.Node("n1").Blocked, RefusedCertificates: func() uint64 { return 0 },
+			Lag: c.Node("n1").Lag, Blocked: c.Node("n1").Blocked, RejectedCertificates: func() uint64 { return 0 },
 			DiskFree: func() (uint64, error) { return 0, errors.New("broken") },
 		})
 		w := httptest.NewRecorder()
@@ -188,10 +188,10 @@ func TestMetricsOfLeases(t *testing.T) {
 			`lockstep_leases_expired_total{lock_namespace="/jobs"}`: 1,
 			`lockstep_leases`:   1,
 			`lockstep_sessions`: 0,
-			`lockstep_queue_length_count{lock_namespace="/jobs"}`:    1,
-			`lockstep_lease_grants_ended_total{reason="hold_ended"}`: 1,
-			`lockstep_lease_grants_ended_total{reason="released"}`:   1,
-			`lockstep_lease_grants_ended_total{reason="abandoned"}`:  0,
+			`lockstep_queue_length_count{lock_namespace="/jobs"}`:      1,
+			`lockstep_lease_grants_ended_total{reason="hold_expired"}`: 1,
+			`lockstep_lease_grants_ended_total{reason="released"}`:     1,
+			`lockstep_lease_grants_ended_total{reason="abandoned"}`:    0,
 		} {
 			got, served := s[series]
 			assert.True(t, served, "%s is missing", series)

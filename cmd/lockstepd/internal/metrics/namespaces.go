@@ -91,7 +91,7 @@ func (l *leaderMetrics) newNamespace(name string) *namespace {
 	// Prometheus misses the first increase of a series that did not exist, and alerts need these two.
 	n.grantsEnded.of(engine.EndSessionExpired)
 	n.waitsFailed.of(engine.EndWaitTimedOut)
-	l.attemptsRefused.WithLabelValues(name) // the dashboard adds it to other series
+	l.attemptsRejected.WithLabelValues(name) // the dashboard adds it to other series
 	return n
 }
 

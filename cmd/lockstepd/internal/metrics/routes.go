@@ -9,7 +9,7 @@ func (r *reading) reportRoutes(metric declare) {
 		"only in a [federation](scaling.md): 0 while the cluster is new, wiped or restored and serves no path, else 1", "federation")
 	known := metric("lockstep_routes_known_number", Gauge,
 		"only in a federation: the highest number of all routes that this cluster, the `owner`, knows", "federation", "owner")
-	given := metric("lockstep_routes_given_number", Gauge,
+	given := metric("lockstep_routes_transferred_number", Gauge,
 		"only in a federation: the highest number of this cluster's routes to another `owner`", "federation", "owner")
 	table := r.stats.Routes
 	if table == nil {

@@ -21,7 +21,7 @@ func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
 			labels := `{federation="test",owner="` + owner + `"}`
 			known := of(f.Clusters[owner])["lockstep_routes_known_number"+labels]
 			for _, c := range f.Clusters {
-				fires = fires || of(c)["lockstep_routes_given_number"+labels] > known
+				fires = fires || of(c)["lockstep_routes_transferred_number"+labels] > known
 			}
 			return fires
 		}

@@ -89,15 +89,15 @@ func (r *reading) report(metric declare) {
 	for _, kind := range splitbrain.Kinds() {
 		split(number(slices.ContainsFunc(s.SplitBrain, func(f splitbrain.Finding) bool { return f.Kind == kind })), string(kind))
 	}
-	refused := metric("lockstep_streams_refused_total", Counter, "streams of clients and nodes that this node refused", "reason")
-	for code, n := range s.Peers.Refused {
-		refused(float64(n), strings.ToLower(strings.TrimPrefix(code.String(), "CODE_")))
+	rejected := metric("lockstep_streams_rejected_total", Counter, "streams of clients and nodes that this node rejected", "reason")
+	for code, n := range s.Peers.Rejected {
+		rejected(float64(n), strings.ToLower(strings.TrimPrefix(code.String(), "CODE_")))
 	}
 	used := metric("lockstep_client_usage", Gauge, "what clients use at this node, as a number or in bytes; see [limits](#limits)", "kind")
 	limited := metric("lockstep_client_limited_total", Counter, "times that a client exceeded its principal's share", "kind")
 	for kind, usage := range s.Peers.Used {
 		used(float64(usage.Used), kind.Label())
-		limited(float64(usage.Refused), kind.Label())
+		limited(float64(usage.Rejected), kind.Label())
 	}
 	r.reportBlocked(metric)
 	r.reportCredentials(metric)
@@ -120,7 +120,7 @@ func (r *reading) reportBlocked(metric declare) {
 
 func (r *reading) reportCredentials(metric declare) {
 	logins := metric("lockstep_failed_logins_total", Counter,
-		"credentials that this node refused: passwords over `http` and `redis`, and certificates in `tls`", "protocol")
+		"credentials that this node rejected: passwords over `http` and `redis`, and certificates in `tls`", "protocol")
 	for protocol, n := range r.failedLogins {
 		logins(float64(n), protocol)
 	}
@@ -179,7 +179,7 @@ func (s *snapshot) Collect(to chan<- prometheus.Metric) {
 	r := reading{deps: deps, lag: deps.Lag(), stats: deps.Stats(), ready: deps.Ready() == nil}
 	blocked, labels := deps.Blocked(), s.metrics.led.labels
 	r.waits, r.grants = labels.oldest(blocked.Waits, s.metrics.ignore), labels.oldest(blocked.Grants, s.metrics.ignore)
-	r.failedLogins = map[string]uint64{"tls": deps.RefusedCertificates()}
+	r.failedLogins = map[string]uint64{"tls": deps.RejectedCertificates()}
 	for _, protocol := range []serve.Protocol{serve.ProtocolHTTP, serve.ProtocolRedis} {
 		r.failedLogins[protocol.String()] = s.metrics.requests.failedLogins[protocol].Load()
 	}

@@ -54,7 +54,12 @@ function Cycles() {
 }
 
 function Broken({ at, deadlock: { links = [], length = 0, timeNs } }: { at: Snapshot; deadlock: v1.DeadlockJson }) {
-  const clients = links.map((link, i): Box => ({ id: `client ${i}`, kind: "client", name: nameOf(link), mark: i ? undefined : "refused" }));
+  const clients = links.map((link, i): Box => ({
+    id: `client ${i}`,
+    kind: "client",
+    name: nameOf(link),
+    mark: i ? undefined : "rejected",
+  }));
   const rest: Box = { id: "more", kind: "more", name: counted(length - links.length, "other") };
   const last = length > links.length ? rest : clients[0];
   const arrows = links.flatMap((link, i): Arrow[] => [
@@ -64,7 +69,7 @@ function Broken({ at, deadlock: { links = [], length = 0, timeNs } }: { at: Snap
   return (
     <article class="card">
       <p>
-        <Age at={at} since={timeNs} /> ago, <bdi class="client">{clients[0].name}</bdi> was refused <Path path={links[0].path} />, so that
+        <Age at={at} since={timeNs} /> ago, <bdi class="client">{clients[0].name}</bdi> was rejected <Path path={links[0].path} />, so that
         the others could go on.
       </p>
       <Drawing arrows={arrows} direction="LR" />

@@ -86,7 +86,7 @@ export function arrowsOf(at: Snapshot, root: v1.BlockingLockJson): Arrow[] {
     if (holding) arrows.push({ from: box, to: other(`${count(holding)} more`), label: "held by" });
     if (waiting) arrows.push({ from: other(`${count(waiting)} more`), to: box, label: "waiting" });
     if (lock.lockDelay) arrows.push({ from: box, to: other("a lock delay"), label: "closed by" });
-    if (lock.attempts?.refusedSinceNs) arrows.push({ from: other("callers"), to: box, label: "keep trying" });
+    if (lock.attempts?.rejectedSinceNs) arrows.push({ from: other("callers"), to: box, label: "keep trying" });
   }
 
   visit(root);

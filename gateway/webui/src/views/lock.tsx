@@ -107,12 +107,12 @@ function Holder({ at, of, holder, onRevoke }: HolderProps) {
         </p>
         {holder.mayRevoke && (
           <div class="actions">
-            {holder.ifAsked && (
+            {holder.ifRevoked && (
               <button class="primary" disabled={!onRevoke} onClick={choose(false)}>
                 Ask for it back…
               </button>
             )}
-            {holder.ifTaken && (
+            {holder.ifForced && (
               <button class="danger" disabled={!onRevoke} onClick={choose(true)}>
                 Take it away…
               </button>
@@ -132,7 +132,7 @@ function Holder({ at, of, holder, onRevoke }: HolderProps) {
         )}
       </dl>
       <p class="muted">
-        {holder.outlook} {!holder.mayRevoke && "Freeing it needs the right “force”, which you do not have."}
+        {holder.outlook} {!holder.mayRevoke && "Freeing it needs the permission “force”, which you do not have."}
       </p>
     </article>
   );
@@ -163,13 +163,13 @@ function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson
       <ol class="card queue">
         {requests.map((request) => (
           <li key={request.waiter}>
-            <p>{request.says}</p>
-            {request.because?.slice(0, maxReasons).map((reason, i) => (
+            <p>{request.summary}</p>
+            {request.reasons?.slice(0, maxReasons).map((reason, i) => (
               <p class="muted">
                 {i ? "and" : "because"} {reason}
               </p>
             ))}
-            {request.because?.[maxReasons] && <p class="muted">and for further reasons</p>}
+            {request.reasons?.[maxReasons] && <p class="muted">and for further reasons</p>}
           </li>
         ))}
       </ol>
@@ -220,7 +220,7 @@ const Advice = ({ advice }: { advice: v1.AdviceJson[] }) => (
     <summary>What you can do in a terminal</summary>
     {advice.map((a) => (
       <div class="advice">
-        <p>{sentence(a.does)}</p>
+        <p>{sentence(a.effect)}</p>
         <Command line={a.command ?? ""} />
       </div>
     ))}

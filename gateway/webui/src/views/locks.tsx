@@ -98,8 +98,8 @@ const LockTable = ({ at, locks }: { at: Snapshot; locks: v1.LockJson[] }) => (
             <b>{count(lock.waiters)}</b>, for up to <Age at={at} since={lock.waitingSinceNs} />
           </>
         ),
-      "Tries refused": ({ attempts }) =>
-        attempts && `${count(attempts.refused)} of ${count(Number(attempts.refused ?? 0) + Number(attempts.granted ?? 0))}`,
+      "Tries rejected": ({ attempts }) =>
+        attempts && `${count(attempts.rejected)} of ${count(Number(attempts.rejected ?? 0) + Number(attempts.granted ?? 0))}`,
     }}
   />
 );

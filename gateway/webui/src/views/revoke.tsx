@@ -58,7 +58,7 @@ export function Confirmation({ holder, name, now, onClose }: Props) {
             </>
           )}
         </h2>
-        <Notice tone="warn">{now ? holder.ifTaken : holder.ifAsked}</Notice>
+        <Notice tone="warn">{now ? holder.ifForced : holder.ifRevoked}</Notice>
         <p class="muted">
           This revokes the grant with token {token} in the cluster <b>{owner}</b>. It cannot hit a later holder.
         </p>

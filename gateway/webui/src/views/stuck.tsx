@@ -25,7 +25,7 @@ export function useWaitGraph(prefix: string, limit: number) {
 }
 
 function longestWait({ at, lock }: LockProps): number {
-  return Math.max(0, ...[lock.waitingSinceNs, lock.attempts?.refusedSinceNs].filter(Boolean).map((since) => at.age(since)));
+  return Math.max(0, ...[lock.waitingSinceNs, lock.attempts?.rejectedSinceNs].filter(Boolean).map((since) => at.age(since)));
 }
 
 export function Stuck({ query }: ViewProps) {
@@ -132,7 +132,7 @@ export function Tree({ at, lock, open }: LockProps & { open: boolean }) {
           <Holders at={at} lock={lock} />
         </div>
         <p class="weight">
-          <b>{lock.waiters ? `${count(lock.waiters)} blocked` : "callers refused"}</b> {(lock.waiters ?? 0) > 1 && "the first "}for{" "}
+          <b>{lock.waiters ? `${count(lock.waiters)} blocked` : "callers rejected"}</b> {(lock.waiters ?? 0) > 1 && "the first "}for{" "}
           {duration(longest)}
         </p>
       </div>
@@ -187,10 +187,10 @@ function Requests({ at, lock }: LockProps) {
           <p>{lock.path ? <a href={address("lock", { path: lock.path })}>{count(more)} more</a> : `${count(more)} more`}</p>
         </li>
       )}
-      {attempts?.refusedSinceNs && (
+      {attempts?.rejectedSinceNs && (
         <li>
           <p>
-            <Icon name="wait" /> callers that do not queue have been refused for <Age at={at} since={attempts.refusedSinceNs} />
+            <Icon name="wait" /> callers that do not queue have been rejected for <Age at={at} since={attempts.rejectedSinceNs} />
           </p>
         </li>
       )}

@@ -1,4 +1,4 @@
-{{- /* Refuses what the schema cannot express. */ -}}
+{{- /* Rejects what the schema cannot express. */ -}}
 {{- $name := include "lockstep.name" . }}
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,44}[a-z0-9])?$" $name) }}
 {{- fail (printf "%s cannot begin the names of Services and Jobs: set fullnameOverride to at most 46 letters, digits and dashes" $name) }}

@@ -14,10 +14,10 @@ metadata:
   {{- include "lockstep.metadata" (list . "-authority") | nindent 2 }}
 spec:
   isCA: true
-  commonName: {{ $name }} authority
+  commonName: {{ $name }} CA
   secretName: {{ $name }}-authority
   duration: 87600h0m0s
-  # With the same key, certificates from before and after a renewal of the authority accept each other.
+  # With the same key, certificates from before and after a renewal of the CA accept each other.
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Never}
   issuerRef: {kind: Issuer, name: {{ $name }}-self-signed}
 ---

@@ -5,7 +5,7 @@
   {{- $ca = buildCustomCert (get .data "tls.crt") (get .data "tls.key") }}
 {{- else }}
   {{- if lookup "v1" "Secret" .Release.Namespace (printf "%s-nodes" $name) }}
-    {{- fail (printf "a new authority would lock all clients out: restore the Secret %s-authority, or delete %[1]s-nodes, too" $name) }}
+    {{- fail (printf "a new CA would lock all clients out: restore the Secret %s-authority, or delete %[1]s-nodes, too" $name) }}
   {{- end }}
   {{- $ca = genCAWithKey (printf "%s authority" $name) 3650 (genPrivateKey "ecdsa") }}
 {{- end }}

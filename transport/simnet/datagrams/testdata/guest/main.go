@@ -72,8 +72,8 @@ func newWorld() *world {
 	}, datagrams.DefaultConfig())
 
 	valid := certs.Validity{Now: w.began, For: 1000 * time.Hour}
-	authority := must(certs.NewAuthority("guest", valid))
-	root := must(authority.Pair())
+	ca := must(certs.NewCA("guest", valid))
+	root := must(ca.Pair())
 	host := func(name string, pair certs.Pair) *quic.Network {
 		own := must(certs.Load(root.Cert, pair, w.clock.Now))
 		h := w.net.Host(name)
@@ -84,9 +84,9 @@ func newWorld() *world {
 		}))
 	}
 	for _, name := range []string{"alice", "bob"} {
-		w.client[name] = host(name, must(authority.IssueClient(name, valid)))
+		w.client[name] = host(name, must(ca.IssueClient(name, valid)))
 	}
-	w.server = host("n1", must(authority.IssueNode("n1", nil, valid)))
+	w.server = host("n1", must(ca.IssueNode("n1", nil, valid)))
 	q := simnet.Quality{Latency: 500 * time.Microsecond, Jitter: time.Millisecond, Loss: 0.05, Reorder: 0.02, Duplicate: 0.02}
 	for name := range w.client {
 		w.net.SetLink(name, "n1", q)

@@ -1,0 +1,166 @@
+package fault
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"lockstep/chaos/planfield"
+)
+
+// Permissions that an operator gives and takes away.
+var permissionsKinds = []Kind{{
+	Name: "permissions", Family: clientFamily, Needs: CanGovern, MinDuration: 200 * time.Millisecond,
+	Tests: withinPermissions,
+	Does: "an operator sets an access control list: " +
+		"some clients lose permissions, and quotas bound what each principal and each namespace may use",
+	Heals: "the operator removes the list",
+	takes: []parameter{
+		func(v *values) planfield.Field { return planfield.OneOf("who", &v.permissions.who, whoHas, 0) },
+		func(v *values) planfield.Field {
+			return planfield.OneOf("may", &v.permissions.may, permissionsGiven, 2)
+		},
+		permissionsAt,
+		func(v *values) planfield.Field {
+			return planfield.OneOf("all", &v.permissions.all, permissionsGiven, 1)
+		},
+		func(v *values) planfield.Field {
+			return planfield.OneOf("beside", &v.permissions.beside, permissionsGiven, 0)
+		},
+		func(v *values) planfield.Field { return bound("sessions", &v.permissions.sessions) },
+		func(v *values) planfield.Field { return bound("locks", &v.permissions.locks) },
+		func(v *values) planfield.Field { return bound("waiters", &v.permissions.waiters) },
+		func(v *values) planfield.Field { return bound("namespace", &v.permissions.namespace) },
+	},
+	begin: givePermissions,
+}}
+
+// Governance changes who may do what.
+type Governance interface {
+	// Govern lets an operator replace the access control list, and returns when that is answered or ctx
+	// ends. After an error, the list may or may not have changed. Needs CanGovern.
+	Govern(ctx context.Context, list AccessList) error
+}
+
+// AccessList is an access control list. Without rules, everybody may do everything. Otherwise the
+// operator keeps its own permissions.
+type AccessList struct {
+	Rules  []AccessRule
+	Quotas []AccessQuota
+}
+
+// AccessRule gives a permission, such as "acquire", to a principal at a path and everywhere below it.
+type AccessRule struct{ Principal, Path, Permission string }
+
+// AccessQuota bounds what each matching principal may use, or the locks in use in each namespace. 0
+// means no bound.
+type AccessQuota struct {
+	Principal, Namespace     string
+	Sessions, Locks, Waiters uint32
+}
+
+// PrincipalOf returns the principal of a client process if there are several principals.
+func PrincipalOf(client string, principals int) string {
+	number, _ := strconv.Atoi(client[1:]) // the name is Numbered
+	if n := (number - 1) % principals; n > 0 {
+		return "client" + strconv.Itoa(n)
+	}
+	return "client"
+}
+
+// allClients is a pattern that matches the principals of all client processes.
+const allClients = "client*"
+
+// permissions gives a permission to some clients below a path, and another one to all clients everywhere. The same clients
+// may get a third one at a neighbour, whose name begins with that of the path.
+type permissions struct {
+	who, may, all, beside               uint8
+	at                                  string
+	sessions, locks, waiters, namespace int
+}
+
+var (
+	whoHas           = []string{"client", "client1", allClients}
+	permissionsGiven = []string{"nothing", "read", "acquire", "value", "force", "admin"}
+	// neighbours pairs locks of the workloads of which one name begins with the other, although it is not below it.
+	neighbours = map[string]string{"/a": "/ab", "/ab": "/a", "/a/b": "/a/bc", "/b": "/b-1", "/z/0": "/z/00"}
+)
+
+func permissionsAt(v *values) planfield.Field {
+	return planfield.Word{
+		At: &v.permissions.at, Fallback: "/a", Valid: checkLock, Samples: []string{"/", "/a", "/b"},
+		Probable: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot"},
+	}.Named("at")
+}
+
+// bound is a quota; 0 means none.
+func bound(name string, at *int) planfield.Field { return planfield.Few(name, at, 1000, 12) }
+
+func checkLock(path string) error {
+	if path != "/" && (!strings.HasPrefix(path, "/") || strings.HasSuffix(path, "/") || strings.ContainsAny(path, " #")) {
+		return fmt.Errorf("%q is not a lock path", path)
+	}
+	return nil
+}
+
+func (f *permissions) list() AccessList {
+	var l AccessList
+	give := func(principal, path string, permission uint8) {
+		if permission != 0 {
+			l.Rules = append(l.Rules, AccessRule{principal, path, permissionsGiven[permission]})
+		}
+	}
+	if f.at != "/" || whoHas[f.who] != allClients { // otherwise both rules would be the same
+		give(whoHas[f.who], f.at, f.may)
+	}
+	if next, has := neighbours[f.at]; has {
+		give(whoHas[f.who], next, f.beside)
+	}
+	give(allClients, "/", f.all)
+	if f.sessions+f.locks+f.waiters > 0 {
+		l.Quotas = append(l.Quotas, AccessQuota{
+			Principal: allClients, Sessions: uint32(f.sessions), Locks: uint32(f.locks), Waiters: uint32(f.waiters),
+		})
+	}
+	if f.namespace > 0 {
+		l.Quotas = append(l.Quotas, AccessQuota{Namespace: "/", Locks: uint32(f.namespace)})
+	}
+	return l
+}
+
+func givePermissions(in *Injection, v values) error {
+	in.ongoing.governed = true
+	in.govern(v.permissions.list())
+	in.healing = append(in.healing, func() { in.govern(AccessList{}) })
+	return nil
+}
+
+// govern sets a list after all changes that were requested earlier.
+func (in *Injection) govern(list AccessList) {
+	in.spawnSerial(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, membershipTimeout)
+		defer cancel()
+		in.retry(ctx, func(ctx context.Context) error { return in.target.Govern(ctx, list) })
+	})
+}
+
+// Ungovern removes the access control list if a fault may have set one. It gives up after some time
+// without success.
+func (o *Ongoing) Ungovern(ctx context.Context) {
+	if o.governed {
+		o.insist(ctx, func(ctx context.Context) error { return o.target.Govern(ctx, AccessList{}) })
+	}
+}
+
+// insist repeats a request of the operator until it succeeds, for a limited time.
+func (o *Ongoing) insist(ctx context.Context, request func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*membershipTimeout)
+	defer cancel()
+	for request(ctx) != nil {
+		if o.target.Wait(ctx, o.target.Now()+membershipTimeout/20) != nil {
+			return
+		}
+	}
+}

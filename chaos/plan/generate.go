@@ -1,0 +1,289 @@
+package plan
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/planfield"
+	"lockstep/chaos/random"
+)
+
+// Limits restrict what Draw may draw. With the zero Limits, Draw assumes a target that can
+// do everything.
+type Limits struct {
+	// Scene is the subject of the run; 0 means SceneMixed.
+	Scene Scene
+	// Duration is the length of the safety phase; 0 means random.
+	Duration time.Duration
+	// Can lists the target's capabilities; 0 means all. Draw omits kinds of faults that need
+	// others.
+	Can fault.Capabilities
+	// Transport is the plan's transport; 0 means Plain.
+	Transport Transport
+	// Kinds are the kinds of faults to draw from, as fault.Kind.Among selects them; nil means all. If Kinds is set, the
+	// plan contains each of them that is possible.
+	Kinds []string
+	// Calm draws no faults at all, except for the plain moves of a federation.
+	Calm bool
+	// MaxClients bounds the number of client processes. MaxRate bounds how many operations all
+	// workers together begin a second when nothing delays them. 0 means the scene's default.
+	MaxClients, MaxRate int
+	// NoDirected omits the directed plans, and the mild faults at the end.
+	NoDirected bool
+	// AllAPIs always adds leases, keys, HTTP sessions and shared handles to a mixed scene.
+	AllAPIs bool
+}
+
+// Scene is the subject of a run.
+type Scene uint8
+
+const (
+	// SceneMixed draws everything.
+	SceneMixed Scene = 1
+	// SceneIdle is a healthy cluster with one session that does nothing.
+	SceneIdle Scene = 2
+	// SceneLoad is a healthy cluster under full load.
+	SceneLoad Scene = 3
+	// SceneRatesAtBound sets all clock rates to the ends of the allowed range and uses the smallest
+	// grace period. Clients use their grants until the last moment.
+	SceneRatesAtBound Scene = 4
+	// SceneRatesBeyond is SceneRatesAtBound with twice the allowed deviation: the validity of
+	// incompatible grants overlaps, and only fencing protects the resource.
+	SceneRatesBeyond Scene = 5
+	// SceneFailover is a healthy cluster that loses one machine or process after the other, while clients
+	// ask for free locks all the time. No single failure may keep a client waiting for long.
+	SceneFailover Scene = 6
+	// SceneFederation has two or three clusters, between which ranges move.
+	SceneFederation Scene = 7
+)
+
+var scenes = []string{
+	SceneMixed: "mixed", SceneIdle: "idle", SceneLoad: "load",
+	SceneRatesAtBound: "rates-at-bound", SceneRatesBeyond: "rates-beyond", SceneFailover: "failover", SceneFederation: "federation",
+}
+
+// String returns the name that ParseScene accepts.
+func (s Scene) String() string { return planfield.NameOf(s, scenes) }
+
+// ParseScene is the inverse of Scene.String.
+func ParseScene(text string) (Scene, error) {
+	var s Scene
+	return s, planfield.OneOf("scene", &s, scenes, SceneMixed).Set(text)
+}
+
+// Generate draws a plan. Equal seeds and limits give equal plans. Each purpose has its own random
+// stream: adding a kind of fault does not change the settings, workload or other faults of a seed.
+//
+// Each seed leaves out most of what could be drawn (swarm testing), so that the remaining features
+// occur often enough to matter.
+func Generate(seed uint64, limits Limits) Plan {
+	limits.Scene, limits.Can = cmp.Or(limits.Scene, SceneMixed), cmp.Or(limits.Can, fault.AllCapabilities)
+	d := &generator{seed: seed, limits: limits}
+	d.plan.Seed = random.Mix(seed) >> 1 // never the seed itself, to avoid confusing the two
+	d.plan.Settings = DefaultSettings()
+	switch limits.Scene {
+	case SceneMixed:
+		d.mixed()
+	case SceneIdle:
+		d.idle()
+	case SceneLoad:
+		d.load()
+	case SceneRatesAtBound:
+		d.rates(fault.Bound)
+	case SceneRatesBeyond:
+		d.rates(2 * fault.Bound)
+	case SceneFailover:
+		d.failover()
+	case SceneFederation:
+		d.federation()
+	}
+	d.network()
+	if limits.Duration > 0 {
+		d.plan.Settings.Duration = limits.Duration
+	}
+	if !limits.Calm && limits.Scene == SceneMixed {
+		d.faults(random.New(seed, random.GenerateFaults, 0))
+	}
+	d.rushes(random.New(seed, random.GenerateWorkload, 14))
+	d.loneClient(random.New(seed, random.GenerateWorkload, 15))
+	d.directed(random.New(seed, random.GenerateDirected, 0))
+	d.mildFaults(random.New(seed, random.GenerateFaults, 1))
+	d.postpone(d.setUpTime() - time.Second)
+	d.plan.Settings.LiveWithin = d.liveWithin()
+	return d.plan
+}
+
+type generator struct {
+	seed   uint64
+	limits Limits
+	plan   Plan
+}
+
+// mixed draws everything except the faults.
+func (d *generator) mixed() {
+	d.cluster(random.New(d.seed, random.GenerateCluster, 0))
+	d.settings(random.New(d.seed, random.GenerateSettings, 0))
+	d.catchUp(random.New(d.seed, random.GenerateCluster, 3))
+	d.workload(random.New(d.seed, random.GenerateWorkload, 0))
+	d.rules(random.New(d.seed, random.GenerateWorkload, 1))
+	d.leases(random.New(d.seed, random.GenerateWorkload, 2))
+	d.anchor()
+	d.keys(random.New(d.seed, random.GenerateWorkload, 3))
+	d.caches(random.New(d.seed, random.GenerateWorkload, 4))
+	d.httpSessions(random.New(d.seed, random.GenerateWorkload, 10))
+	d.programs(random.New(d.seed, random.GenerateWorkload, 11))
+	d.handles(random.New(d.seed, random.GenerateWorkload, 12))
+	d.tour(random.New(d.seed, random.GenerateWorkload, 13))
+	d.bounds(random.New(d.seed, random.GenerateSettings, 1))
+	d.raiseLockLimit()
+	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {
+		d.plan.Settings.Principals = 2 + int(n/3%2)
+	}
+	d.plan.Settings.NearestReads = random.Mix(d.seed^hash("nearest-reads"))%5 == 0
+	d.plan.Settings.HangUp = random.Mix(d.seed^hash("hang-up"))%3 == 0
+	d.serving(random.New(d.seed, random.GenerateWorkload, 20))
+	d.addProfile(random.New(d.seed, random.GenerateWorkload, 30))
+	d.clocks(random.New(d.seed, random.GenerateClocks, 0))
+}
+
+// idle draws a cluster with one session to keep alive.
+func (d *generator) idle() {
+	d.plan.Settings.Duration = 5 * time.Minute
+	// An idle cluster does little besides Raft heartbeats.
+	d.plan.Settings.HeartbeatTimeout = 2 * time.Second
+	d.plan.Settings.CommitTimeout = 200 * time.Millisecond
+	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Rounds: 1, Steps: []Step{{Do: withDefaults(new(OpenSession))}}}}
+}
+
+// network sets the transport. It draws the log's segments for all seeds with QUIC, and for one in four of the others.
+func (d *generator) network() {
+	d.plan.Settings.Transport = cmp.Or(d.limits.Transport, d.plan.Settings.Transport)
+	if d.limits.Scene == SceneMixed && (d.limits.Transport >= QUIC || random.OneIn(random.New(d.seed, random.GenerateCluster, 1), 4)) {
+		d.segments(random.New(d.seed, random.GenerateCluster, 2))
+	}
+}
+
+// segments makes segments small enough that most logs fill some of them, and delete the oldest,
+// during the run.
+func (d *generator) segments(r *rand.Rand) {
+	s := &d.plan.Settings
+	small, often := random.OneIn(r, 2), random.OneIn(r, 2)
+	size := logInt(r, 4<<10, 16<<10)
+	threshold := logInt(r, 4, 64)
+	trailing := logInt(r, 1, 16)
+	interval := logTime(r, 100*time.Millisecond, time.Second)
+	if small || often {
+		s.Segment = size
+	}
+	if often {
+		s.SnapshotThreshold = threshold
+		s.TrailingLogs = trailing
+		s.SnapshotInterval = interval
+	}
+}
+
+// catchUp makes some runs need a snapshot for nodes that fall behind.
+func (d *generator) catchUp(r *rand.Rand) {
+	s := &d.plan.Settings
+	threshold := logInt(r, 2, 64)
+	trailing := logInt(r, 1, 8)
+	interval := logTime(r, 50*time.Millisecond, time.Second)
+	if random.OneIn(r, 3) {
+		s.SnapshotThreshold = threshold
+		s.TrailingLogs = trailing
+		s.SnapshotInterval = interval
+	}
+}
+
+// liveWithin returns the time limit of the final phase: the longest TTLs, holds and delays must
+// pass, after a few elections and the clients' pauses.
+func (d *generator) liveWithin() time.Duration {
+	s := d.plan.Settings
+	longest := s.TTL
+	for _, a := range Actions[*OpenSession](d.plan) {
+		longest = max(longest, a.TTL)
+	}
+	for _, a := range Actions[*Acquire](d.plan) {
+		longest = max(longest, a.Hold+a.Delay)
+	}
+	if s.Tour {
+		longest += 10 * time.Second // a lease that hangs up keeps its place for so long
+	}
+	return (time.Minute + 4*longest + 20*s.ElectionTimeout() + 8*s.BackoffMax).Round(time.Second)
+}
+
+// clocks gives each process its own clock errors in some seeds.
+func (d *generator) clocks(r *rand.Rand) {
+	var names []string
+	for _, n := range d.plan.Settings.Nodes() {
+		names = append(names, n.Name)
+	}
+	names = append(names, d.plan.Clients()...)
+	habit := r.IntN(4)
+	for _, name := range names {
+		c := Clock{Name: name}
+		spread := random.Between(r, -fault.Bound, fault.Bound)
+		edge := random.Pick(r, -fault.Bound, 0, fault.Bound)
+		offset := logTime(r, time.Millisecond, 30*24*time.Hour) * time.Duration(1-2*r.IntN(2))
+		if habit >= 1 && (habit < 3 && d.can(name)) {
+			c.Rate = spread
+		}
+		if habit == 3 && d.can(name) {
+			c.Rate = edge
+		}
+		if habit >= 2 && d.limits.Can.Has(fault.CanJump) {
+			c.Wall = offset
+		}
+		if c.Rate != 0 || c.Wall != 0 {
+			d.plan.Clocks = append(d.plan.Clocks, c)
+		}
+	}
+}
+
+// can reports whether the target can change the clock rate of a process.
+func (d *generator) can(name string) bool {
+	if fault.IsClient(name) {
+		return d.limits.Can.Has(fault.CanSkewClients)
+	}
+	return d.limits.Can.Has(fault.CanSkewNodes)
+}
+
+// logTime draws a duration from a logarithmic distribution and rounds it to three digits.
+func logTime(r *rand.Rand, least, most time.Duration) time.Duration {
+	return time.Duration(random.Log(r, int64(least), int64(most)))
+}
+
+// logInt is logTime for integers.
+func logInt(r *rand.Rand, least, most int) int { return int(random.Log(r, int64(least), int64(most))) }
+
+// sometimes sets a value with probability 1/n.
+func sometimes[T any](r *rand.Rand, n int, at *T, value T) {
+	if random.OneIn(r, n) {
+		*at = value
+	}
+}
+
+func named(letter string, n int) string { return letter + strconv.Itoa(n) }
+
+// weighted is a value with its relative probability.
+type weighted[T any] struct {
+	weight int
+	of     T
+}
+
+func generate[T any](r *rand.Rand, all []weighted[T]) T {
+	sum := 0
+	for _, w := range all {
+		sum += w.weight
+	}
+	n := r.IntN(sum)
+	i := slices.IndexFunc(all, func(w weighted[T]) bool {
+		n -= w.weight
+		return n < 0
+	})
+	return all[i].of
+}

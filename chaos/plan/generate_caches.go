@@ -1,0 +1,43 @@
+package plan
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"lockstep/chaos/random"
+)
+
+const (
+	// cacher is the name of the worker that reads from caches, in at most maxCachers processes.
+	cacher     = "w80"
+	maxCachers = 3
+	// guarded is the lock of the guards. No other step uses it, because a guard promises nothing if its lease is broken.
+	guarded = "/guarded"
+)
+
+// caches adds readers of both caches to a plan that writes values, and a writer that takes the lock of the guards.
+func (d *generator) caches(r *rand.Rand) {
+	writes := Actions[*Write](d.plan)
+	if len(writes) == 0 {
+		return
+	}
+	clients := d.plan.Clients()
+	for _, client := range clients[:min(len(clients), maxCachers)] {
+		w := Worker{Client: client, Name: cacher}
+		bound, lease := logTime(r, 100*time.Millisecond, 3*time.Second), logTime(r, 300*time.Millisecond, 3*time.Second)
+		for range random.Between(r, 4, 10) {
+			a := &Read{Path: random.Pick(r, writes...).Path, Cache: bound, Sync: random.OneIn(r, 6), Listed: random.OneIn(r, 4)}
+			sometimes(r, 3, &a.Path, guarded)
+			if random.OneIn(r, 3) {
+				a = &Read{Path: guarded, Guard: lease}
+			}
+			w.Steps = append(w.Steps, Step{Think: logTime(r, 10*time.Millisecond, 500*time.Millisecond), Do: a})
+		}
+		d.plan.Workers = append(d.plan.Workers, w)
+	}
+	write := withDefaults(new(Acquire))
+	write.Path, write.Writes = guarded, WritesToStay
+	write.Keep = 2 * time.Millisecond
+	step := Step{Think: logTime(r, 200*time.Millisecond, 2*time.Second), Do: write}
+	d.plan.Workers = append(d.plan.Workers, Worker{Client: clients[len(clients)-1], Name: "w81", Steps: []Step{step}})
+}

@@ -1,0 +1,280 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/random"
+)
+
+const (
+	// firstFault is the earliest time of a fault. Clients have acquired some locks by then; the
+	// faults of some plans leave no quorum until the end.
+	firstFault = 2 * time.Second
+	// maxFaultDuration bounds the duration of a drawn fault, unless its kind needs more.
+	maxFaultDuration = 10 * time.Second
+	// fewKinds is the smallest percentage of kinds that a seed with faults has. Such a seed has pairShare percent of the pairs.
+	fewKinds, pairShare = 8, 35
+	// stepShare is the percentage of the pairs of a step and a fault that any seed with faults has.
+	stepShare = 45
+)
+
+// faults draws the kinds, number and times of the faults.
+func (d *generator) faults(r *rand.Rand) {
+	timed, pairs, steps := d.kinds(r)
+	busy := generate(r, []weighted[int]{{3, 4}, {5, 10}, {3, 20}, {1, 40}})
+	if len(pairs) > 0 {
+		busy = 4 // events need a leader
+	}
+	all := slices.Concat(d.series(r, timed, busy), d.series(r, pairs, 5))
+	if s := d.plan.Settings; s.OldVoters > 0 && len(all) > 0 && len(d.limits.Kinds) == 0 && d.limits.Can.Has(fault.CanCrash) {
+		all = append(all, d.fault(r, fault.KindOf(fault.New("rolling-restart")), s.UpgradeAt))
+	}
+	for _, kind := range steps {
+		all = append(all, d.interrupt(r, kind)...)
+	}
+	for i := range all {
+		all[i].ID = i + 1
+	}
+	d.plan.Faults = all
+}
+
+// mildFaults appends a phase to two plans in three, in which many requests fail or overtake each other, and no process dies. A crash
+// would erase what an error path has left behind, before the liveness oracle and the census can see it.
+func (d *generator) mildFaults(r *rand.Rand) {
+	const length = 8 * time.Second
+	if !d.limits.allowExtras() || d.limits.Duration > 0 || random.OneIn(r, 3) {
+		return
+	}
+	s := &d.plan.Settings
+	stall := logTime(r, 30*time.Millisecond, 3*time.Second)
+	for _, what := range []string{
+		fmt.Sprintf("stall-streams share=%d%% by=%v", min(30, 8*time.Second/stall), stall),
+		fmt.Sprintf("reset-streams share=%d%%", logInt(r, 1, 4)),
+		fmt.Sprintf("drop-connections every=%v", logTime(r, 20*time.Millisecond, 300*time.Millisecond)),
+		fmt.Sprintf("partition shape=flap who=follower every=%v", s.HeartbeatTimeout/2),
+		"full-shares",
+	} {
+		if r.IntN(5) < 2 {
+			d.addFault(s.Duration, length-time.Millisecond, what)
+		}
+	}
+	if random.OneIn(r, 2) { // silent sessions return, or expire, while Raft rejects entries
+		silence := min(s.TTL/2, 2*time.Second)
+		d.addFault(s.Duration, silence, "clients-cut-off")
+		d.addFault(s.Duration+silence, 3*time.Second, "failed-transfer")
+	}
+	s.Duration += length
+}
+
+// addFault adds the fault that a plan calls what, if it is possible in the cluster.
+func (d *generator) addFault(at, length time.Duration, what string) {
+	text := fmt.Sprintf("plan 2\nseed 1\nfault %d at=%v for=%v %s\n", len(d.plan.Faults)+1, at, length, what)
+	for _, client := range d.plan.Clients() { // the fault may name one
+		text += "worker " + client + "/w1\n"
+	}
+	if faults := must(Parse(text)).Faults; possible(faults, d.plan.Cluster()) {
+		d.plan.Faults = append(d.plan.Faults, faults...)
+	}
+}
+
+// setUpTime returns how long clients may need for their first grants. Each first sets the rules of each namespace.
+func (d *generator) setUpTime() time.Duration {
+	const others = 16 // round trips that connect, and entries that open and end sessions and acquire
+	entries := len(d.plan.Clients())*len(d.plan.Namespaces) + others
+	return (time.Duration(entries) * d.plan.Settings.entryTime()).Round(time.Millisecond)
+}
+
+// postpone lets all faults begin later. A run would prove nothing if they took the quorum away before the first grant.
+func (d *generator) postpone(late time.Duration) {
+	s := &d.plan.Settings
+	if late <= 0 || d.limits.Scene != SceneMixed || d.limits.Duration > 0 {
+		return
+	}
+	for i := range d.plan.Faults {
+		d.plan.Faults[i].At += late
+	}
+	s.Duration += late
+	if s.OldVoters > 0 {
+		s.UpgradeAt += late
+	}
+}
+
+// series draws faults of these kinds for the whole safety phase. busy is the average number of concurrent ones, in tenths.
+func (d *generator) series(r *rand.Rand, kinds []fault.Kind, busy int) []Fault {
+	if len(kinds) == 0 {
+		return nil
+	}
+	s := d.plan.Settings
+	var all, causes []Fault
+	for at := firstFault + logTime(r, time.Millisecond, 4*time.Second); at < s.Duration; {
+		own := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
+		// Use each kind once before repeating any.
+		kind := kinds[len(all)%len(kinds)]
+		if len(all) >= len(kinds) {
+			kind = random.Pick(own, kinds...)
+		}
+		f := d.fault(own, kind, at)
+		if f.On != 0 {
+			causes = append(causes, d.provoke(own, &f)...)
+		}
+		all = append(all, f)
+		gap := f.For * 10 / time.Duration(busy)
+		gap = logTime(r, max(gap/4, 10*time.Millisecond), max(gap*2, 100*time.Millisecond))
+		if missing := len(kinds) - len(all); missing > 0 {
+			gap = min(gap, (s.Duration-at)/time.Duration(missing+1)) // enough faults for each kind
+		}
+		at += max(gap, time.Millisecond)
+	}
+	return append(all, causes...)
+}
+
+// provoke draws how a fault waits for its event, and returns faults that bring its events about.
+func (d *generator) provoke(r *rand.Rand, f *Fault) (causes []Fault) {
+	s := d.plan.Settings
+	// The fault begins at once, while the next messages are under way, or within a second.
+	trips := random.Between(r, 0, 4*(s.Latency+s.Jitter+s.SyncTime)).Round(time.Microsecond)
+	f.Delay = random.Pick(r, 0, trips, logTime(r, time.Millisecond, time.Second))
+	at := f.At
+	bring := func(e fault.Event) bool {
+		cause, needed := e.Cause()
+		if !d.limits.Can.Has(cause.Needs) || !cause.Possible(d.plan.Cluster()) {
+			return false
+		}
+		if needed {
+			causes = append(causes, d.fault(r, cause, at))
+			at += logTime(r, 50*time.Millisecond, 2*time.Second)
+		}
+		return true
+	}
+	// An election is the first event of its leadership.
+	first := random.Pick(r, fault.EventElected, fault.EventVoteGiven, fault.EventVoteTaken, fault.EventOtherDisk, fault.EventSilence)
+	if f.On != fault.EventElected && random.OneIn(r, 3) && bring(first) {
+		f.Since = first
+	}
+	bring(f.On)
+	return causes
+}
+
+// interrupt draws a fault that hits a node in the middle of a step, and one that brings the step about.
+func (d *generator) interrupt(r *rand.Rand, kind fault.Kind) []Fault {
+	s := d.plan.Settings
+	election := 3 * s.HeartbeatTimeout
+	at := firstFault + logTime(r, time.Millisecond, s.Duration/2)
+	if kind.Needs.Has(fault.CanChangeMembers) || kind.Needs.Has(fault.CanExchange) {
+		at = random.Between(r, s.Duration/2, s.Duration*3/4) // afterwards, three voters can spare no disk for other faults
+	}
+	f := d.fault(r, kind, at)
+	for _, value := range f.What.Fields() {
+		if value.Name == "who" {
+			value.Reset() // the node that takes the step
+		}
+	}
+	f.For = kind.MinDuration + random.Between(r, 0, 2*s.HeartbeatTimeout).Round(time.Millisecond)
+	if kind.Needs.Has(fault.CanStallDisk) {
+		f.For += election
+	}
+	f.Delay = random.Between(r, 0, s.SyncTime).Truncate(time.Microsecond)
+	cause, needed := kind.On.Cause()
+	if !needed {
+		return []Fault{f}
+	}
+	provocation := d.fault(r, cause, at)
+	if provocation.For > 0 {
+		provocation.For = max(cause.MinDuration, election)
+	}
+	return []Fault{f, provocation}
+}
+
+// kinds draws the seed's subset of kinds, in random order. Each kind has its own random number, so
+// that a new kind changes nothing except by its own presence. Only the seeds with few kinds that begin at times also
+// have pairs of an event and a long fault, because the others are seldom without a fault for long enough.
+func (d *generator) kinds(r *rand.Rand) (timed, pairs, steps []fault.Kind) {
+	cluster := d.plan.Cluster()
+	// share is the percentage of kinds that take part.
+	share := generate(r, []weighted[int]{{1, 0}, {3, fewKinds}, {6, 20}, {2, 45}})
+	type ranked struct {
+		kind fault.Kind
+		rank uint64
+	}
+	var present []ranked
+	for _, k := range fault.Kinds() {
+		rank := random.Mix(d.seed ^ hash(k.Name))
+		forced := k.Among(d.limits.Kinds)
+		switch {
+		case !d.limits.Can.Has(k.Needs) || !k.Possible(cluster):
+		case len(d.limits.Kinds) > 0 && !forced:
+		case !d.plan.Settings.Transport.Can().Has(k.Needs):
+		case k.On.IsStep():
+			if forced || share > 0 && rank%100 < stepShare {
+				steps = append(steps, k)
+			}
+		case forced, k.On == 0 && int(rank%100) < share, k.Often && int(rank%100) < 2*share,
+			k.On != 0 && share == fewKinds && rank%100 < pairShare:
+			rank /= 2
+			if k.On == fault.EventOtherDisk || k.Needs.Has(fault.CanExchange|fault.CanReplace) {
+				// Three voters can spare a disk only until their membership first changes, so these kinds come first.
+				rank >>= 32
+			} else if k.Needs.Has(fault.CanExchange) {
+				// A lost disk plus a crash can remove the quorum, so such kinds come last.
+				rank |= 1 << 63
+			}
+			present = append(present, ranked{k, rank})
+		}
+	}
+	slices.SortFunc(present, func(a, b ranked) int { return cmp.Compare(a.rank, b.rank) })
+	for _, p := range present {
+		if p.kind.On == 0 {
+			timed = append(timed, p.kind)
+		} else {
+			pairs = append(pairs, p.kind)
+		}
+	}
+	return timed, pairs, steps
+}
+
+// hash returns the 64-bit FNV-1a hash of a name.
+func hash(name string) uint64 {
+	h := uint64(14695981039346656037)
+	for _, b := range []byte(name) {
+		h = (h ^ uint64(b)) * 1099511628211
+	}
+	return h
+}
+
+// fault draws one fault of a kind.
+func (d *generator) fault(r *rand.Rand, kind fault.Kind, at time.Duration) Fault {
+	f := Fault{At: at.Round(time.Millisecond), On: kind.On, What: fault.New(kind.Name)}
+	for _, value := range f.What.Fields() {
+		own := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
+		value.Likely(own)
+	}
+	if kind.MinDuration == 0 {
+		return f
+	}
+	f.For = logTime(r, kind.MinDuration, max(maxFaultDuration, 2*kind.MinDuration))
+	switch kind.Lasts {
+	case fault.SpanAny:
+	case fault.SpanAboutTTL:
+		f.For = aboutTTL(r, d.plan.Settings)
+	case fault.SpanPastTTL:
+		f.For = pastTTL(r, d.plan.Settings)
+	}
+	return f
+}
+
+// pastTTL returns a duration longer than the usual session survives without heartbeats.
+func pastTTL(r *rand.Rand, s Settings) time.Duration {
+	return (s.TTL + random.Between(r, s.TTL/20, s.TTL)).Round(time.Millisecond)
+}
+
+// aboutTTL often returns a duration close to the validity period and the session's TTL.
+func aboutTTL(r *rand.Rand, s Settings) time.Duration {
+	return generate(r, []weighted[time.Duration]{
+		{2, logTime(r, 200*time.Millisecond, s.TTL)}, {1, random.Between(r, s.TTL/2, s.TTL).Round(time.Millisecond)}, {2, pastTTL(r, s)},
+	})
+}

@@ -1,0 +1,85 @@
+package plan
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/random"
+)
+
+// spreadNamespace is the one whose slots move. No step locks it itself.
+const spreadNamespace = "/s"
+
+// neighbourhoods has groups of paths that always have the same owner. The last one moves only as a part of "/".
+var neighbourhoods = [][]string{{"/a", "/a/b"}, {"/s/1", "/s/x{1}", "/s/1/y"}, {"/s/2", "/s/{2}x"}, {"/ab", "/c/1"}}
+
+// federation draws a federation whose ranges move all the time.
+func (d *generator) federation() {
+	s, usual := &d.plan.Settings, DefaultSettings()
+	d.settings(random.New(d.seed, random.GenerateSettings, 0))
+	d.catchUp(random.New(d.seed, random.GenerateCluster, 3))
+	d.bounds(random.New(d.seed, random.GenerateSettings, 1))
+	r := random.New(d.seed, random.GenerateCluster, 0)
+	s.Clusters = random.Pick(r, 2, 2, 3)
+	s.Voters = random.Pick(r, 1, 3)
+	s.Duration = cmp.Or(d.limits.Duration, s.Duration)
+	s.HangUp = random.OneIn(r, 2)
+	s.Impatient = random.OneIn(r, 2)
+	s.NearestReads = random.OneIn(r, 5)
+	// A move takes dozens of round trips, sessions of its own, and room for copies.
+	s.Latency = min(s.Latency, 5*time.Millisecond)
+	s.Jitter = min(s.Jitter, 5*time.Millisecond)
+	s.Sessions = usual.Sessions
+	s.Locks = usual.Locks
+
+	m := &moves{generator: d, owners: map[string]int{}, loses: random.OneIn(r, 2)}
+	if len(d.limits.Kinds) > 0 {
+		m.loses = m.allows("old-backup") || m.allows("wiped-cluster")
+	}
+	if m.loses { // the next tokens then come from the time of day
+		d.limits.Can &^= fault.CanJump
+	}
+	d.routedWorkload(random.New(d.seed, random.GenerateWorkload, 0))
+	d.clocks(random.New(d.seed, random.GenerateClocks, 0))
+	m.generate(random.New(d.seed, random.GenerateFaults, 0))
+}
+
+// routedWorkload draws three workers for each client: one with sessions of its own, one that leaves routing to the client, and one
+// whose watch lasts.
+func (d *generator) routedWorkload(r *rand.Rand) {
+	const steps, interval = 10, 200 * time.Millisecond
+	for i := range most(d.limits.MaxClients, random.Between(r, 2, 4)) {
+		c := &burst{settings: &d.plan.Settings, can: d.limits.Can, namedOneIn: 12, owners: 2}
+		c.hot, c.cold = random.Pick(r, neighbourhoods...), slices.Concat(neighbourhoods...)
+		own, routed := Worker{Client: named("c", i+1), Name: "w1"}, Worker{Client: named("c", i+1), Name: "w2"}
+		for range steps {
+			step := random.Pick(r, c.work, c.read, c.cancel, c.holdTimed, c.reenter, c.convert, c.write, c.write, c.several, c.useLibrary, c.watch)
+			own.Steps = append(own.Steps, Step{Think: c.think(r, interval), Do: step(r)})
+			routed.Steps = append(routed.Steps, Step{Think: c.think(r, interval), Do: c.routed(r)})
+		}
+		watch := &Watch{Prefix: random.Pick(r, "/", spreadNamespace, c.hot[0], c.hot[0]), Listing: random.OneIn(r, 2)}
+		d.plan.Workers = append(d.plan.Workers, own, routed, Worker{Client: own.Client, Name: "w3", Rounds: 1, Steps: []Step{{Do: watch}}})
+	}
+	d.anchor()
+}
+
+// routed draws a call that finds its cluster by itself.
+func (c *burst) routed(r *rand.Rand) Action {
+	a := c.acquire(r)
+	a.Through, a.Owner = Client, 0
+	sometimes(r, 3, &a.Writes, WritesToStay)
+	lease := &Lease{
+		Locks: []LockRequest{{Path: a.Path, Mode: Exclusive}}, TTL: logTime(r, 100*time.Millisecond, 2*time.Second),
+		Wait: a.Wait, Timeout: a.Timeout, Keep: a.Keep, Act: a.Act, Value: random.OneIn(r, 4), Abandons: random.OneIn(r, 3),
+	}
+	sometimes(r, 2, &lease.Delay, logTime(r, 100*time.Millisecond, 2*time.Second))
+	sometimes(r, 3, &lease.Extend, lease.TTL)
+	read := &Read{Path: a.Path}
+	sometimes(r, 3, &read.Cache, time.Second)
+	list := &List{What: Locks, Prefix: random.Pick(r, "/", spreadNamespace, a.Path), Page: r.IntN(3)}
+	write := &Write{Path: a.Path, Routed: true, Checked: random.OneIn(r, 3), Clear: random.OneIn(r, 6)}
+	return generate(r, []weighted[Action]{{3, a}, {3, lease}, {3, read}, {3, write}, {1, list}, {1, new(Reuse)}})
+}

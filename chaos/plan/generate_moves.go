@@ -1,0 +1,98 @@
+package plan
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/random"
+)
+
+// besideMoves has the faults of nodes, links and clients that federations get.
+var besideMoves = []string{
+	"crash-leader", "crash-all", "power-cut", "pause-leader", "transfer", "slow-engine", "stalled-disk", "restore",
+	"partition shape=isolate-leader", "partition shape=split", "drop-connections", "reset-streams", "stall-streams", "loss",
+	"client-cut-off", "client-one-way", "client-crash", "client-pause", "zombie",
+}
+
+// moves draws the faults of a federation.
+type moves struct {
+	*generator
+	// owners has the cluster to which each path has last been sent.
+	owners map[string]int
+	// loses allows clusters to lose their data.
+	loses bool
+}
+
+// allows reports whether the limits allow a kind of fault. They always allow plain moves.
+func (m *moves) allows(kind string) bool {
+	k := fault.KindOf(fault.New(kind))
+	return kind == "move" || !m.limits.Calm && k.Possible(m.plan.Cluster()) && (len(m.limits.Kinds) == 0 || k.Among(m.limits.Kinds))
+}
+
+// generate draws one move after the other. At a step of most, a rival begins, or a fault strikes its source or its target.
+func (m *moves) generate(r *rand.Rand) {
+	s := m.plan.Settings
+	for at := time.Second; at < s.Duration; at += logTime(r, 500*time.Millisecond, 4*time.Second) {
+		path := random.Pick(r, "/", "/a", "/a", "/s/1", "/s/1", "/s/2")
+		from := m.owners[path]
+		to := (from + 1 + r.IntN(s.Clusters-1)) % s.Clusters
+		m.owners[path] = to
+		step := fault.MoverStep(1 + r.IntN(int(fault.StepCleaning)))
+		m.move(r, random.Pick(r, "move", "move", "crashed-move", "stalled-move"), Fault{At: at, In: uint8(to)}, path, step)
+
+		next := Fault{At: at, On: fault.EventMover, In: uint8(random.Pick(r, from, to))}
+		switch n := r.IntN(8); {
+		case n < 2:
+			next.In = uint8(r.IntN(s.Clusters))
+			m.move(r, "move", next, random.Pick(r, path, path, path, "/"), 0 /* step */)
+		case n < 4 && m.loses:
+			m.put(r, random.Pick(r, "old-backup", "old-backup", "wiped-cluster"), next)
+			if random.OneIn(r, 3) {
+				m.put(r, "stalled-sync", next)
+			}
+		case n < 7:
+			sometimes(r, 3, &next.On, 0)
+			m.put(r, random.Pick(r, besideMoves...), next)
+		}
+		if m.loses && random.OneIn(r, 12) {
+			m.put(r, random.Pick(r, "old-backup", "wiped-cluster"), Fault{At: at, In: next.In})
+			m.put(r, "stalled-sync", Fault{At: at})
+		}
+	}
+}
+
+func (m *moves) move(r *rand.Rand, kind string, when Fault, path string, step fault.MoverStep) {
+	if !m.allows(kind) {
+		kind = "move"
+	}
+	values := map[string]string{"path": path, "step": step.String()}
+	if path != "/" && NamespaceOf(path) == spreadNamespace {
+		values["slots"] = random.Pick(r, "1", "16", "32")
+	}
+	m.put(r, kind, when)
+	for _, f := range m.plan.Faults[len(m.plan.Faults)-1].What.Fields() {
+		if text, given := values[f.Name]; given {
+			_ = f.Set(text) // all are valid
+		}
+	}
+}
+
+// put adds a fault with the time, the event and the cluster of when, if its kind is allowed.
+func (m *moves) put(r *rand.Rand, kind string, when Fault) {
+	if !m.allows(kind) {
+		return
+	}
+	f := m.fault(r, fault.KindOf(fault.New(kind)), when.At)
+	f.ID = len(m.plan.Faults) + 1
+	f.On, f.In = when.On, when.In
+	switch kind {
+	case "stalled-move", "stalled-sync":
+		sometimes(r, 2, &f.For, logTime(r, 5*time.Second, 9*time.Second)) // longer than a drain
+	case "client-crash", "client-pause", "zombie":
+		f.In = 0 // faults that overlap are combined only within a cluster
+	default:
+		f.For = max(min(f.For, 3*time.Second), f.least())
+	}
+	m.plan.Faults = append(m.plan.Faults, f)
+}

@@ -1,0 +1,62 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// anchor adds a worker that surely acts under a lock, if the plan has only a few steps that act and outwait their grants. All
+// of those could fail, and the run would prove nothing. In a plan without acts, each acquire counts. It also adds the worker
+// if all locks are in one tree, where one holder can keep everybody waiting until the faults begin.
+func (d *generator) anchor() {
+	const few, entries = 3, 4
+	all, least := Actions[*Acquire](d.plan), entries*d.plan.Settings.entryTime()
+	acts := slices.ContainsFunc(all, func(a *Acquire) bool { return a.Act > 0 })
+	useless := func(a *Acquire) bool { return acts && a.Act == 0 || a.Timeout > 0 && a.Timeout < least }
+	tree := func(a *Acquire) string { return strings.SplitN(a.Path+"/", "/", 3)[1] }
+	trees := slices.ContainsFunc(all, func(a *Acquire) bool { return tree(a) != tree(all[0]) })
+	if len(all) > 0 && (!trees || len(slices.DeleteFunc(all, useless)) < few) {
+		a := withDefaults(new(Acquire))
+		a.Path = "/anchor"
+		a.Keep = time.Millisecond
+		a.Act = time.Millisecond
+		d.plan.Workers = append(d.plan.Workers, Worker{Client: "c1", Name: "w99", Rounds: 1, Steps: []Step{{Do: a}}})
+	}
+}
+
+// raiseLockLimit raises the lock limit where values could exhaust it permanently. A lock with a value is
+// kept, with all its ancestors, after its release, and each worker must acquire each of its locks
+// once more at the end.
+func (d *generator) raiseLockLimit() {
+	kept, deepest := map[string]bool{}, 0
+	if d.plan.Settings.Tour {
+		deepest = strings.Count(KeyPath(0), "/")
+	}
+	keep := func(path string) {
+		for ; path != ""; path = path[:strings.LastIndexByte(path, '/')] {
+			kept[path] = true
+		}
+	}
+	for _, w := range d.plan.Workers {
+		for _, s := range w.Steps {
+			for _, a := range s.Acquires() {
+				deepest = max(deepest, strings.Count(a.Path, "/"))
+				if a.Writes == WritesToStay {
+					keep(a.Path)
+				}
+			}
+			switch a := s.Do.(type) {
+			case *Burst:
+				deepest = max(deepest, strings.Count(a.Path, "/"))
+			case *Write:
+				if !a.Clear {
+					keep(a.Path)
+				}
+			}
+		}
+	}
+	if len(kept) > 0 {
+		d.plan.Settings.Locks = max(d.plan.Settings.Locks, len(kept)+deepest)
+	}
+}

@@ -1,0 +1,54 @@
+package plan
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/random"
+)
+
+const (
+	// rushesOneIn: one seed in this many has rushes.
+	rushesOneIn = 3
+	// gatewayPatience is how long a gateway retries a request before it reports an outcome in doubt.
+	gatewayPatience = 2 * time.Second
+)
+
+// rushes adds a worker that sends rushes to the gateways, and faults that hit their nodes meanwhile. Faults at drawn times seldom
+// find a gateway between a request and its response.
+func (d *generator) rushes(r *rand.Rand) {
+	l, s := d.limits, d.plan.Settings
+	if !l.allowMoreWorkers() || !random.OneIn(r, rushesOneIn) {
+		return
+	}
+	step := Step{Think: 1500 * time.Millisecond, Do: &Rush{Redis: random.Between(r, 6, 10), HTTP: random.Between(r, 4, 6)}}
+	d.plan.Workers = append(d.plan.Workers, Worker{Client: random.Pick(r, d.plan.Clients()...), Name: "w131", Steps: []Step{step}})
+	if len(d.plan.Faults) == 0 || len(l.Kinds) > 0 {
+		return
+	}
+	for at := firstFault; at < s.Duration; at += logTime(r, 6*time.Second, 12*time.Second) {
+		f := d.rushFault(r)
+		f.ID, f.At = len(d.plan.Faults)+1, at
+		if fault.KindOf(f.What).Possible(d.plan.Cluster()) {
+			d.plan.Faults = append(d.plan.Faults, f)
+		}
+	}
+}
+
+// rushFault draws a fault that loses or delays the responses to a gateway. Its requests still reach the other nodes.
+func (d *generator) rushFault(r *rand.Rand) Fault {
+	s := d.plan.Settings
+	f := Fault{On: fault.EventRush, What: fault.New("partition shape=one-way"), For: gatewayPatience + 3*s.HeartbeatTimeout + time.Second}
+	for _, value := range f.What.Fields() {
+		if value.Name == "is" {
+			_ = value.Set("deaf") // it is valid
+		}
+	}
+	if random.OneIn(r, 4) { // a retry may succeed
+		f.For = logTime(r, 500*time.Millisecond, gatewayPatience)
+		sometimes(r, 2, &f.What, fault.New(random.Pick(r, "slow-link", "stalled-disk")))
+	}
+	sometimes(r, 3, &f.Delay, random.Between(r, 0, 6*s.entryTime()).Round(time.Microsecond))
+	return f
+}

@@ -1,0 +1,135 @@
+package plan
+
+import (
+	"fmt"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/random"
+)
+
+const (
+	// loadClients and loadWorkers are the numbers of processes, and of workers in each, that
+	// produce the load.
+	loadClients = 4
+	loadWorkers = 8
+	// ratesClients and ratesWorkers are the numbers of processes, and of workers in each, that hold
+	// locks until the last moment.
+	ratesClients = 4
+	ratesWorkers = 12
+	// ratesActs is how often a holder writes to the resource during one hold. Beyond the bound it
+	// writes more often, so that the resource sees overlapping holders.
+	ratesActs, ratesActsBeyond = 8, 40
+	// failoverClients is the number of processes that need locks while machines fail.
+	failoverClients = 4
+	// failureLasts is how long each of these failures lasts.
+	failureLasts = 5 * time.Second
+	// grantWithin is how long a client may wait for a grant because of one of them.
+	grantWithin = time.Second
+)
+
+// singleFailures are the failures of which none may cost a client much time.
+var singleFailures = []string{"partition shape=isolate-leader", "crash-leader", "pause-leader", "partition shape=isolate", "crash", "pause"}
+
+// load draws as many operations as a healthy cluster can take, on private locks and on some that a
+// few workers share.
+func (d *generator) load() {
+	r := random.New(d.seed, random.GenerateWorkload, 0)
+	for i := range most(d.limits.MaxClients, loadClients) {
+		for j := range loadWorkers {
+			w := Worker{Client: named("c", i+1), Name: named("w", j+1)}
+			for range 8 {
+				a := withDefaults(new(Acquire))
+				a.Path = fmt.Sprintf("/load/%d/%d", i, j)
+				if random.OneIn(r, 4) {
+					a.Path = fmt.Sprintf("/load/hot/%d", r.IntN(8))
+				}
+				sometimes(r, 4, &a.Mode, Shared)
+				a.Wait = 5 * time.Second
+				w.Steps = append(w.Steps, Step{Do: a})
+			}
+			d.plan.Workers = append(d.plan.Workers, w)
+		}
+	}
+	d.plan.Settings.Duration = 30 * time.Second
+}
+
+// failover draws one failure after the other. Each ends long before the next one begins.
+func (d *generator) failover() {
+	s := &d.plan.Settings
+	s.Duration, s.GrantWithin = 2*time.Minute, grantWithin
+	for i := range most(d.limits.MaxClients, failoverClients) {
+		a := withDefaults(new(Acquire))
+		a.Path, a.Keep = fmt.Sprintf("/failover/%d", i), 100*time.Millisecond
+		d.plan.Workers = append(d.plan.Workers, Worker{Client: named("c", i+1), Name: "w1", Steps: []Step{{Do: a}}})
+	}
+	if d.limits.Calm {
+		return
+	}
+	r := random.New(d.seed, random.GenerateFaults, 0)
+	for at := 5 * time.Second; at+failureLasts < s.Duration; at += 2 * failureLasts {
+		f := Fault{ID: len(d.plan.Faults) + 1, At: at + random.Between(r, 0, time.Second).Round(time.Millisecond), For: failureLasts}
+		f.What = fault.New(random.Pick(r, singleFailures...))
+		for _, value := range f.What.Fields() {
+			if value.Name == "clients" { // a machine that drops off the network is gone for clients, too
+				_ = value.Set("yes") // every such field accepts it
+			}
+		}
+		d.plan.Faults = append(d.plan.Faults, f)
+	}
+}
+
+// rates sets every clock to one end of the allowed range, and lets workers use holds and sessions
+// until the last moment while others wait.
+func (d *generator) rates(rate fault.Rate) {
+	s := &d.plan.Settings
+	s.Duration = 2 * time.Minute
+	s.Grace = GraceSmallest
+	s.CoreClients = 64
+	clients := most(d.limits.MaxClients, ratesClients)
+	r := random.New(d.seed, random.GenerateClocks, 0)
+	for _, n := range s.Nodes() {
+		// Fast nodes expire sessions early. Followers' clocks do not matter, but any node may
+		// become leader.
+		d.plan.Clocks = append(d.plan.Clocks, Clock{Name: n.Name, Rate: rate})
+	}
+	for i := range clients {
+		// Slow clients consider their grants valid for longer. Some clients are fast, for
+		// comparison.
+		c := Clock{Name: named("c", i+1), Rate: -rate}
+		if i > 1 && random.OneIn(r, 3) {
+			c.Rate = rate
+		}
+		d.plan.Clocks = append(d.plan.Clocks, c)
+	}
+	acts := time.Duration(ratesActs)
+	if rate > fault.Bound {
+		acts = ratesActsBeyond
+	}
+	r = random.New(d.seed, random.GenerateWorkload, 0)
+	for i := range clients {
+		for j := range ratesWorkers {
+			// A worker competes with the workers of the same number in the other processes.
+			w := Worker{Client: named("c", i+1), Name: named("w", j+1)}
+			for range 4 {
+				a := withDefaults(new(Acquire))
+				a.Path = fmt.Sprintf("/rates/%d", j)
+				a.Hold = logTime(r, 200*time.Millisecond, time.Second)
+				a.Keep = 2 * a.Hold
+				a.Act = a.Hold / acts
+				a.End = EndAbandon
+				w.Steps = append(w.Steps, Step{Do: a})
+			}
+			d.plan.Workers = append(d.plan.Workers, w)
+		}
+	}
+	if d.limits.Calm {
+		return
+	}
+	// Sessions also last until the last moment: clients are cut off for longer than their TTL.
+	s.TTL = 4 * time.Second
+	for id := 1; time.Duration(id)*10*time.Second < s.Duration; id++ {
+		f := Fault{ID: id, At: time.Duration(id) * 10 * time.Second, For: 6 * time.Second, What: fault.New("client-cut-off")}
+		d.plan.Faults = append(d.plan.Faults, f)
+	}
+}

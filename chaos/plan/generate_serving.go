@@ -1,0 +1,146 @@
+package plan
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"lockstep/chaos/random"
+)
+
+// serving adds workers for rules of nodes and clients that other workers seldom meet. Most are in one seed of three.
+func (d *generator) serving(r *rand.Rand) {
+	if !d.limits.allowMoreWorkers() {
+		return
+	}
+	for _, add := range []func(*rand.Rand){d.followerReads, d.brokenGrants, d.timedHolds, d.thief, d.cachedChanges} {
+		if random.OneIn(r, 3) {
+			add(r)
+		}
+	}
+	if !random.OneIn(r, 3) {
+		d.deserter(r)
+	}
+	d.plan.Settings.Impatient = random.OneIn(r, 2)
+}
+
+// allowMoreWorkers reports whether the limits leave the workload to the seed.
+func (l Limits) allowMoreWorkers() bool {
+	return l.MaxRate == 0 && l.Scene == SceneMixed && l.Can.Has(directedNeed)
+}
+
+// loneClient adds a client that only reads, and cuts it off twice. In a busy client, other calls repair much that an outage has broken.
+func (d *generator) loneClient(r *rand.Rand) {
+	const path, outage = "/seldom", 6 * time.Second
+	if !d.limits.allowMoreWorkers() || d.limits.MaxClients > 0 || !random.OneIn(r, 3) {
+		return
+	}
+	s, clients := &d.plan.Settings, len(d.plan.Clients())+1
+	read := &Read{Path: path}
+	if random.OneIn(r, 2) {
+		s.Impatient = true
+		s.CoreClients = clients
+	} else {
+		read.Cache = 300 * time.Millisecond
+		s.WatchEvents = min(s.WatchEvents, 16)
+		write := withDefaults(new(Acquire))
+		write.Path, write.Writes = path, WritesToStay
+		d.plan.Workers = append(d.plan.Workers, Worker{Client: "c1", Name: "w57", Steps: []Step{{Think: outage, Do: write}}})
+	}
+	lone := named("c", clients)
+	d.plan.Workers = append(d.plan.Workers, Worker{Client: lone, Name: "w1", Steps: []Step{{Think: 200 * time.Millisecond, Do: read}}})
+	if len(d.plan.Faults) == 0 || len(d.limits.Kinds) > 0 || s.Duration <= firstFault+2*outage {
+		return
+	}
+	for _, at := range []time.Duration{firstFault, s.Duration - outage} {
+		d.addFault(at, outage, "client-cut-off client="+lone)
+	}
+}
+
+// addLoop adds a worker that repeats these actions to any client. It thinks for up to think before each action.
+func (d *generator) addLoop(r *rand.Rand, name string, think time.Duration, actions ...Action) {
+	w := Worker{Client: random.Pick(r, d.plan.Clients()...), Name: name}
+	for _, a := range actions {
+		w.Steps = append(w.Steps, Step{Think: logTime(r, think/10, think), Do: a})
+	}
+	d.plan.Workers = append(d.plan.Workers, w)
+}
+
+// followerReads makes followers prove the age of their state all the time, and serve watches while they fall behind.
+func (d *generator) followerReads(r *rand.Rand) {
+	d.plan.Settings.NearestReads = true
+	read := func(bound time.Duration) Action { return &Read{Path: guarded, Stale: logTime(r, bound/10, bound)} }
+	d.addLoop(r, "w60", 400*time.Millisecond, read(50*time.Millisecond), read(200*time.Millisecond), read(3*time.Second))
+	d.addLoop(r, "w56", 500*time.Millisecond, &Read{Path: guarded, Stale: Forever})
+	acquires := Actions[*Acquire](d.plan)
+	for _, client := range d.plan.Clients() {
+		if len(acquires) > 0 {
+			steps := []Step{{Do: &Watch{Prefix: random.Pick(r, acquires...).Path, Resume: true}}, {Think: 10 * time.Second, Do: new(Idle)}}
+			d.plan.Workers = append(d.plan.Workers, Worker{Client: client, Name: "w67", Steps: steps})
+		}
+	}
+}
+
+// cachedChanges changes a value while a cache loads it. Then it leaves the value alone, so that no later event repairs the cache.
+func (d *generator) cachedChanges(r *rand.Rand) {
+	const path = "/cached"
+	write := withDefaults(new(Acquire))
+	write.Path, write.Writes = path, WritesToStay
+	steps := []Step{{Think: 700 * time.Millisecond, Do: write}, {Think: logTime(r, 30*time.Millisecond, 100*time.Millisecond), Do: write}}
+	d.plan.Workers = append(d.plan.Workers, Worker{Client: random.Pick(r, d.plan.Clients()...), Name: "w68", Steps: steps})
+	for i, name := range []string{"w58", "w59"} {
+		d.addLoop(r, name, 200*time.Millisecond, &Read{Path: path, Cache: 200 * time.Millisecond, Listed: i > 0})
+	}
+}
+
+// deserter abandons one session after the other, so that some expiry is always due.
+func (d *generator) deserter(r *rand.Rand) {
+	if d.plan.Settings.Sessions < DefaultSettings().Sessions {
+		return // it would leave no sessions for others
+	}
+	open := withDefaults(new(OpenSession))
+	open.TTL = 3 * time.Second
+	d.addLoop(r, "w69", 800*time.Millisecond, open, new(AbandonSession))
+}
+
+// brokenGrants ends grants behind the back of a holder that keeps checking them. Its session has concurrent requests meanwhile.
+func (d *generator) brokenGrants(r *rand.Rand) {
+	const path = "/broken"
+	hold := withDefaults(new(Acquire))
+	hold.Path = path
+	hold.Keep = d.plan.Settings.TTL
+	hold.Act = 150 * time.Millisecond
+	hold.Yield = 20 * time.Millisecond
+	d.addLoop(r, "w61", 100*time.Millisecond, hold)
+	holder := d.plan.Workers[len(d.plan.Workers)-1]
+	burst := withDefaults(new(Burst))
+	burst.Path = "/beside"
+	burst.Size = 3
+	burst.Apart = true
+	steps := []Step{{Think: 400 * time.Millisecond, Do: burst}}
+	d.plan.Workers = append(d.plan.Workers, Worker{Client: holder.Client, Name: "w66", Shares: holder.Name, Steps: steps})
+	d.addLoop(r, "w62", 3*time.Second, &Revoke{Path: path, Now: true}, &Revoke{Path: path}, &Revoke{Path: path, Now: true})
+}
+
+// timedHolds makes two workers wait for each other's holds, which they extend or downgrade.
+func (d *generator) timedHolds(r *rand.Rand) {
+	for _, name := range []string{"w64", "w65"} {
+		extends := withDefaults(new(Acquire))
+		extends.Path = "/timed"
+		extends.Hold = logTime(r, 300*time.Millisecond, 2*time.Second)
+		extends.Keep = extends.Hold
+		downgrades := *extends
+		downgrades.Become = Shared
+		extends.Extend = extends.Hold
+		d.addLoop(r, name, 500*time.Millisecond, extends, &downgrades)
+	}
+}
+
+// thief tries to act for the session of another worker, and diverts its events, twice at each voter.
+func (d *generator) thief(r *rand.Rand) {
+	var thefts []Action
+	for i := range 2 * d.plan.Settings.Voters {
+		victim, node := random.Pick(r, d.plan.Clients()...)+"/w1", named("n", 1+i/2)
+		thefts = append(thefts, &Steal{From: victim, Node: node}, &Steal{From: victim, Node: node, Binds: true})
+	}
+	d.addLoop(r, "w63", 3*time.Second, thefts...)
+}

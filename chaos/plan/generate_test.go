@@ -1,0 +1,373 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"lockstep/chaos/fault"
+	"lockstep/client"
+	"lockstep/client/validity"
+	"lockstep/engine"
+	"lockstep/internal/testenv"
+	"lockstep/nodes"
+	"lockstep/nodes/fairshare"
+	"lockstep/transport/simnet"
+)
+
+func genLimits() *rapid.Generator[Limits] {
+	return rapid.Custom(func(t *rapid.T) Limits {
+		return Limits{
+			Scene:      rapid.SampledFrom([]Scene{0, 1, 2, 3, 4, 5, SceneFederation}).Draw(t, "scene"),
+			Duration:   rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
+			Can:        fault.Capabilities(rapid.Uint64().Draw(t, "can")) & fault.AllCapabilities,
+			Transport:  Transport(rapid.IntRange(0, 4).Draw(t, "transport")),
+			Calm:       rapid.Bool().Draw(t, "calm"),
+			MaxClients: rapid.IntRange(0, 8).Draw(t, "clients"),
+			MaxRate:    rapid.SampledFrom([]int{0, 0, 8, 1000}).Draw(t, "rate"),
+		}
+	})
+}
+
+func TestProp_DrawnPlansAreValid(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		seed, limits := rapid.Uint64().Draw(t, "seed"), genLimits().Draw(t, "limits")
+		p := Generate(seed, limits)
+		require.NoError(t, p.Validate())
+		require.Equal(t, p.String(), Generate(seed, limits).String(), "the same seed is the same plan")
+		again, err := Parse(p.String())
+		require.NoError(t, err)
+		require.Equal(t, p, again)
+		if limits.Duration > 0 {
+			require.Equal(t, limits.Duration, p.Settings.Duration)
+		}
+		if limits.Transport > 0 {
+			require.Equal(t, limits.Transport, p.Settings.Transport)
+		}
+		if limits.Calm {
+			for _, f := range p.Faults {
+				require.Equal(t, SceneFederation, limits.Scene)
+				require.Equal(t, "move", fault.KindOf(f.What).Name)
+			}
+		}
+		require.NotEmpty(t, p.Clients())
+	})
+}
+
+// TestDrawnSettingsAreAcceptedByEverybody checks that nodes, clients and networks accept the drawn
+// settings.
+func TestDrawnSettingsAreAcceptedByEverybody(t *testing.T) {
+	for seed := range uint64(500) {
+		s := Generate(seed, Limits{}).Settings
+		cfg := nodes.DefaultConfig()
+		cfg.Node, cfg.Cluster, cfg.Epoch, cfg.Listen, cfg.Address = "n1", "c", 1, "n1:1", "n1:1"
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout()
+		cfg.CommitTimeout, cfg.WriteDeadline, cfg.StopTimeout = s.CommitTimeout, s.WriteDeadline, s.StopTimeout
+		cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs)
+		cfg.Limits = engine.Limits{
+			Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
+			HoldingsPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
+			DuePerEntry: uint32(s.DuePerEntry), FreedPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
+		}
+		cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
+		cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
+		cfg.Rounds.Linger, cfg.Rounds.RetryInterval, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
+		cfg.Watches.Events, cfg.Watches.Bytes, cfg.Watches.Watches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
+		cfg.Shares[fairshare.Connections] = int64(s.MaxConnections)
+		require.NoError(t, cfg.Validate(), "seed %d", seed)
+
+		cl := client.DefaultConfig("n1:1")
+		cl.Connections, cl.DialTimeout, cl.RequestTimeout, cl.ResponseTimeout = s.Connections, s.DialTimeout, s.RequestTimeout, s.ResponseTimeout
+		cl.BackoffMin, cl.BackoffMax = s.BackoffMin, s.BackoffMax
+		require.NoError(t, cl.Validate(), "seed %d", seed)
+
+		net := simnet.DefaultConfig()
+		net.Latency, net.TCP.IdleTimeout, net.TCP.HandshakeTimeout = s.Latency, s.IdleTimeout, s.HandshakeTimeout
+		net.TCP.StreamWindow, net.TCP.MaxStreams, net.TCP.KeepAlive = s.StreamWindow, s.MaxStreams, s.IdleTimeout/2
+		require.NoError(t, net.Validate(), "seed %d", seed)
+		if s.Grace > GraceSmallest {
+			require.GreaterOrEqual(t, percentOf(s.TTL, int(s.Grace)), validity.MinGrace(s.TTL))
+		}
+	}
+}
+
+// TestUsualSettingsAreProductions checks that the defaults of plans are those of the product.
+func TestUsualSettingsAreProductions(t *testing.T) {
+	s, n, c := DefaultSettings(), nodes.DefaultConfig(), client.DefaultConfig("x")
+	assert.Equal(t, []any{
+		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
+		n.WriteDeadline, n.Batches.Queue, n.Batches.BatchCommands, n.Batches.BatchBytes, n.Batches.Linger,
+		n.Rounds.Linger, n.Rounds.RetryInterval, n.Rounds.Timeout,
+		n.Watches.Events, n.Watches.Bytes, n.Watches.Watches, int(n.Shares[fairshare.Connections]), n.StopTimeout,
+	}, []any{
+		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout,
+		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),
+		s.WriteDeadline, s.ProposalQueue, s.BatchCommands, s.BatchBytes, s.BatchLinger, s.RoundLinger, s.RoundAgain, s.RoundTimeout,
+		s.WatchEvents, s.WatchBytes, s.WatchesPerStream, s.MaxConnections, s.StopTimeout,
+	})
+	assert.Equal(t, []any{c.Connections, c.DialTimeout, c.RequestTimeout, c.ResponseTimeout, c.BackoffMin, c.BackoffMax},
+		[]any{s.Connections, s.DialTimeout, s.RequestTimeout, s.ResponseTimeout, s.BackoffMin, s.BackoffMax})
+	assert.Equal(t, n.Limits, engine.Limits{
+		Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
+		HoldingsPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
+		DuePerEntry: uint32(s.DuePerEntry), FreedPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
+	})
+}
+
+// TestSwarmCoversEverything checks that some seeds together draw every kind of fault, every step
+// and a non-default value of every setting, and that no two plans are equal.
+func TestSwarmCoversEverything(t *testing.T) {
+	const seeds, federations = 400, 50
+	kindsDrawn, possible, steps, settings := map[string]int{}, map[string]int{}, map[string]int{}, map[string]int{}
+	texts := map[string]bool{}
+	for seed := range uint64(seeds + federations) {
+		limits := Limits{Transport: Auto}
+		if seed >= seeds {
+			limits.Scene = SceneFederation
+		}
+		p := Generate(seed, limits)
+		texts[p.String()] = true
+		seen := map[string]bool{}
+		for _, f := range p.Faults {
+			seen[f.Kind()] = true
+		}
+		for _, k := range fault.Kinds() {
+			if p.Admits(k) {
+				possible[k.Name]++
+			}
+			if seen[k.Name] {
+				kindsDrawn[k.Name]++
+			}
+		}
+		for _, w := range p.Workers {
+			for _, s := range w.Steps {
+				steps[nameOf(s.Do)]++
+				if a, is := s.Do.(*Acquire); is {
+					steps["end "+ends[a.End]]++
+					steps["through "+throughs[a.Through]]++
+				}
+			}
+		}
+		for _, f := range p.Settings.fields() {
+			if !f.IsDefault() {
+				settings[f.Name]++
+			}
+		}
+	}
+	assert.Len(t, texts, seeds+federations)
+	for _, k := range fault.Kinds() {
+		assert.Greater(t, kindsDrawn[k.Name]*100, possible[k.Name]*10,
+			"%s is drawn in %d of %d seeds", k.Name, kindsDrawn[k.Name], possible[k.Name])
+		if k.On != 0 { // a pair counts as possible only in seeds that have pairs
+			assert.Greater(t, possible[k.Name], seeds/8, "%s is possible in few seeds", k.Name)
+		}
+	}
+	for _, name := range actionNames() {
+		assert.NotZero(t, steps[name], name)
+	}
+	for _, words := range [][]string{ends, throughs} {
+		for _, w := range words[1:] {
+			assert.NotZero(t, steps["end "+w]+steps["through "+w], w)
+		}
+	}
+	s := DefaultSettings()
+	for _, f := range s.fields() {
+		switch f.Name {
+		case "watches-per-stream", "max-connections":
+			continue // as many as the workload needs
+		case "grant-within":
+			continue // only for clients that ask for free locks all the time: see SceneFailover
+		}
+		assert.NotZero(t, settings[f.Name], "%s is never unusual", f.Name)
+	}
+}
+
+// TestDrawingIsSplitByPurpose checks that the available faults affect nothing else.
+func TestDrawingIsSplitByPurpose(t *testing.T) {
+	for seed := range uint64(50) {
+		all, calm := Generate(seed, Limits{NoDirected: true}), Generate(seed, Limits{Calm: true})
+		one := Generate(seed, Limits{Kinds: []string{"crash"}})
+		for _, other := range []Plan{calm, one} {
+			assert.Equal(t, all.Settings, other.Settings)
+			assert.Equal(t, all.Workers, other.Workers)
+			assert.Equal(t, all.Clocks, other.Clocks)
+		}
+		require.NotEmpty(t, one.Faults)
+		for _, f := range one.Faults {
+			assert.Equal(t, "crash", f.Kind())
+		}
+	}
+}
+
+// A directed plan is added to the drawn plan, with the drawn settings.
+func TestDirectedAreDrawn(t *testing.T) {
+	files, err := directed.ReadDir("directed")
+	require.NoError(t, err)
+	workers := map[string]int{}
+	for seed := range uint64(400) {
+		plain, p := Generate(seed, Limits{NoDirected: true}), Generate(seed, Limits{})
+		require.NoError(t, p.Validate())
+		require.Equal(t, plain.Workers, p.Workers[:len(plain.Workers)])
+		// Faults wait for the clients, whom the settings of a directed plan make slower or faster.
+		waits := func(p Plan) time.Duration { return max((&generator{plan: p}).setUpTime()-time.Second, 0) }
+		later := waits(p) - waits(plain)
+		for i := range plain.Faults {
+			plain.Faults[i].At += later
+		}
+		require.Equal(t, Plan{Faults: plain.Faults}.String(), Plan{Faults: p.Faults[:len(plain.Faults)]}.String())
+		if added := p.Workers[len(plain.Workers):]; len(added) > 0 {
+			workers[Plan{Workers: added}.String()]++
+		}
+		require.True(t, possible(p.Faults[len(plain.Faults):], p.Cluster()), "the cluster of seed %d is too small for its directed plan", seed)
+		require.GreaterOrEqual(t, p.Settings.Duration, plain.Settings.Duration+later, "there is time for each fault")
+		require.Equal(t, time.Minute, Generate(seed, Limits{Duration: time.Minute}).Settings.Duration)
+	}
+	require.Len(t, workers, len(files), "each directed plan in some seed")
+}
+
+func TestScenes(t *testing.T) {
+	idle := Generate(1, Limits{Scene: SceneIdle})
+	assert.Empty(t, idle.Faults)
+	assert.Len(t, idle.Workers, 1)
+	load := Generate(1, Limits{Scene: SceneLoad})
+	assert.Empty(t, load.Faults)
+	assert.GreaterOrEqual(t, len(load.Workers), 16)
+	for scene, rate := range map[Scene]fault.Rate{SceneRatesAtBound: fault.Bound, SceneRatesBeyond: 2 * fault.Bound} {
+		p := Generate(1, Limits{Scene: scene})
+		assert.Equal(t, GraceSmallest, p.Settings.Grace)
+		for _, name := range []string{"n1", "n2", "n3"} {
+			assert.Equal(t, rate, p.Clock(name).Rate)
+		}
+		assert.Equal(t, -rate, p.Clock("c1").Rate)
+	}
+	for _, word := range scenes[1:] {
+		s, err := ParseScene(word)
+		require.NoError(t, err)
+		assert.Equal(t, word, s.String())
+	}
+	_, err := ParseScene("mixd")
+	assert.ErrorContains(t, err, `did you mean "mixed"?`)
+}
+
+func TestLimitsOfATargetAreHeeded(t *testing.T) {
+	can := fault.CanCut | fault.CanPause | fault.CanCrash
+	for seed := range uint64(100) {
+		p := Generate(seed, Limits{Can: can})
+		for _, f := range p.Faults {
+			assert.True(t, can.Has(fault.KindOf(f.What).Needs), f.Kind())
+		}
+		assert.Zero(t, p.Settings.Nonvoters+p.Settings.Spares)
+		for _, c := range p.Clocks {
+			assert.Zero(t, c.Rate)
+		}
+		assert.False(t, strings.Contains(p.String(), "end=crash"))
+	}
+}
+
+// Values remain after all holders have released their locks.
+func TestValuesLeaveRoomForLocks(t *testing.T) {
+	written := 0
+	for seed := range uint64(500) {
+		p := Generate(seed, Limits{})
+		kept := map[string]bool{}
+		for _, w := range p.Workers {
+			for _, s := range w.Steps {
+				if a, is := s.Do.(*Write); is && !a.Clear {
+					kept[a.Path] = true
+				}
+			}
+		}
+		written += len(kept)
+		require.GreaterOrEqual(t, p.Settings.Locks, len(kept)+1, "seed %d", seed)
+	}
+	require.Positive(t, written)
+}
+
+func TestFailoverLosesWholeMachinesOneAtATime(t *testing.T) {
+	p := Generate(1, Limits{Scene: SceneFailover})
+	var until time.Duration
+	machines := 0
+	for _, f := range p.Faults {
+		assert.Greater(t, f.At, until+time.Second, "fault %d begins before the cluster has recovered", f.ID)
+		until = f.At + f.For
+		if strings.HasPrefix(f.Kind(), "partition") {
+			assert.Contains(t, p.String(), fmt.Sprintf("fault %d at=%v for=%v %s clients=yes", f.ID, f.At, f.For, f.What.Kind()))
+			machines++
+		}
+	}
+	assert.NotZero(t, machines)
+	assert.NotZero(t, p.Settings.GrantWithin)
+}
+
+func TestEventsAreProvoked(t *testing.T) {
+	twice, delayed := 0, 0
+	for seed := range uint64(100) {
+		p := Generate(seed, Limits{Kinds: []string{"on=vote-taken"}})
+		for _, f := range p.Faults {
+			for _, e := range []fault.Event{f.On, f.Since} {
+				cause, needed := e.Cause()
+				assert.Equal(t, needed, slices.ContainsFunc(p.Faults, func(c Fault) bool { return c.Kind() == cause.Name && c.At >= f.At }))
+			}
+			if f.On != 0 {
+				assert.Greater(t, f.For, p.Settings.TTL)
+			}
+			twice, delayed = twice+min(int(f.Since), 1), delayed+int(min(f.Delay, 1))
+		}
+	}
+	assert.NotZero(t, twice)
+	assert.NotZero(t, delayed)
+}
+
+// With 70 ms for an entry, the five clients of this seed set rules for 1.3 s. Its faults left no quorum from 1.5 s on.
+func TestFaultsWaitForSlowClients(t *testing.T) {
+	p := Generate(943854942777, Limits{})
+	require.NotEmpty(t, p.Faults)
+	for _, f := range p.Faults {
+		require.Greater(t, f.At, 2*time.Second)
+	}
+}
+
+// The clients of this seed need three seconds for their first grant. Its faults leave no quorum soon after they begin.
+func TestFaultsWaitForSlowHandshakes(t *testing.T) {
+	for _, f := range Generate(399447468260, Limits{}).Faults {
+		require.Greater(t, f.At, 4*time.Second)
+	}
+}
+
+// The leader of this seed has a lease of 80 ms, and a lost heartbeat takes longer.
+func TestHealthyNetworkLosesNoLeader(t *testing.T) {
+	testenv.Slow(t, "generates many plans")
+	require.Zero(t, Generate(1095683682940, Limits{}).Settings.Loss)
+	lossy := 0
+	for seed := range uint64(1000) {
+		if Generate(seed, Limits{}).Settings.Loss > 0 {
+			lossy++
+		}
+	}
+	require.Greater(t, lossy, 100, "other seeds still lose packets")
+}
+
+// The only step of this seed that acts under a lock gives up before an entry can be committed.
+func TestSomeStepSurelyActs(t *testing.T) {
+	require.Contains(t, Generate(393547273481, Limits{}).String(), "acquire path=/anchor keep=1ms act=1ms")
+}
+
+// All workers of this seed wait for each other at first. After that, its faults leave no quorum until the end.
+func TestSomeStepActsBesideASingleTree(t *testing.T) {
+	require.Contains(t, Generate(1021928119441, Limits{}).String(), "acquire path=/anchor keep=1ms act=1ms")
+}
+
+// The directed plan of this seed slows the network, and drops all connections from the first second on.
+func TestFaultsWaitForClientsThatADirectedPlanSlows(t *testing.T) {
+	p := Generate(718588561628, Limits{})
+	require.Equal(t, 40*time.Millisecond, p.Settings.Latency)
+	for _, f := range p.Faults {
+		require.Greater(t, f.At, 2*time.Second)
+	}
+}

@@ -1,0 +1,78 @@
+//go:build unix
+
+package process
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/plan"
+	"lockstep/chaos/random"
+)
+
+const (
+	// maxClients and maxRate leave the nodes enough of a small machine.
+	maxClients = 4
+	maxRate    = 60
+	// kindEvery is the average time for each kind of fault. minKinds is the minimum number of
+	// kinds.
+	kindEvery = 4 * time.Second
+	minKinds  = 8
+)
+
+// always lists the kinds that every drawn plan contains: the leader is killed, paused, cut off and
+// slowed.
+var always = []string{"crash-leader", "pause-leader", "partition shape=isolate-leader", "slow-link"}
+
+// GeneratePlan draws a plan for real processes: equal seeds and durations give equal plans.
+func GeneratePlan(seed uint64, duration time.Duration) plan.Plan {
+	chance := random.New(seed, random.ForRuntime, 0)
+	kinds := slices.Clone(always)
+	var others []string
+	for _, k := range fault.Kinds() {
+		if Can.Has(k.Needs) && !slices.Contains(always, k.Name) {
+			others = append(others, k.Name)
+		}
+	}
+	chance.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	some := max(minKinds, int(duration/kindEvery)) - len(kinds)
+	kinds = append(kinds, others[:min(some, len(others))]...)
+	limits := plan.Limits{
+		Duration: duration, Can: Can, Transport: plan.Auto, Kinds: kinds,
+		MaxClients: maxClients, MaxRate: maxRate, AllAPIs: true,
+	}
+	for {
+		p := plan.Generate(seed, limits)
+		if p.Settings.Voters >= 3 && len(p.Clients()) > 1 && len(plan.Actions[*plan.Watch](p)) > 0 {
+			return Fit(thinned(p))
+		}
+		seed = chance.Uint64() // the previous seed had too little to test here
+	}
+}
+
+// maxAtOnce bounds the concurrent faults. A cluster that never serves requests reveals little, and
+// real time is expensive.
+const maxAtOnce = 2
+
+// thinned returns the plan without faults that would exceed maxAtOnce. It keeps the first fault of
+// each kind in always.
+func thinned(p plan.Plan) plan.Plan {
+	faults := slices.Clone(p.Faults)
+	slices.SortStableFunc(faults, func(a, b plan.Fault) int { return cmp.Compare(a.At, b.At) })
+	p.Faults = nil
+	for _, f := range faults {
+		busy, needed := 0, slices.Contains(always, f.Kind())
+		for _, before := range p.Faults {
+			if before.At+before.For > f.At {
+				busy++
+			}
+			needed = needed && before.Kind() != f.Kind()
+		}
+		if busy < maxAtOnce || needed {
+			p.Faults = append(p.Faults, f)
+		}
+	}
+	return p
+}

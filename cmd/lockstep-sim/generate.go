@@ -1,0 +1,77 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/sim/checker"
+	"lockstep/sim/swarm"
+)
+
+func (a *app) generateCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "generate",
+		Short: "Print the plan of a seed",
+		Long: `Prints the plan that a seed generates, one decision per line: settings, clocks, the steps of
+each worker, and the faults. You can edit the text and run it with lockstep-sim run --plan.
+Anything that a line leaves out has its default.`,
+		Example: `  lockstep-sim generate --seed 7 > mine.plan
+  lockstep-sim generate --seed 7 --kinds pause-leader,zombie`,
+		Args: noArguments,
+	}
+	recipe := addRecipeFlags(cmd)
+	var seed uint64
+	cmd.Flags().Uint64Var(&seed, "seed", 0, "generate the plan from this seed")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if !cmd.Flags().Changed("seed") {
+			return usage("%s: no plan to print: specify a --seed", cmd.CommandPath())
+		}
+		r, err := recipe.recipe(cmd)
+		if err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(a.stdout, "# %s\n%s", r.Command(seed), r.Generate(seed))
+		return err
+	}
+	return cmd
+}
+
+func (a *app) shrinkCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "shrink",
+		Short: "Reduce a failing plan to the smallest one that still fails",
+		Long: `Runs a plan. If it fails, the command removes and simplifies decisions as long as the plan still
+fails in the same way: with the same verdict, found by the same oracle. It stores the reduced
+plan below --out, with its history and an HTML page. If you interrupt it, it stores the smallest
+failing plan found so far.`,
+		Example: `  lockstep-sim shrink --seed 7
+  lockstep-sim shrink --plan sim-failures/seed-7/shrunk.plan --shrink-for 30m`,
+		Args: noArguments,
+	}
+	src := addSourceFlags(cmd)
+	cfg := swarm.DefaultConfig(1)
+	failureFlags(cmd, &cfg)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		o, err := src.resolve()
+		if err != nil {
+			return err
+		}
+		cfg.Workers = a.workers
+		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
+			opts := checker.Options{Mutants: o.Mutants, Disabled: o.Disabled, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: true}
+			_, run, err := swarm.RunOne(cmd.Context(), play, o.seed, o.plan, opts, false)
+			if err != nil {
+				return err
+			}
+			fmt.Fprint(a.stdout, swarm.Describe(run, o.replay))
+			if run.Verdict.Shrinkable() {
+				_, err = swarm.Investigate(cmd.Context(), a.deps(play, a.stdout), cfg, o.failure(run, opts))
+			}
+			fmt.Fprintln(a.stdout, run.Line())
+			return cmp.Or(err, errorOf(run.Verdict))
+		})
+	}
+	return cmd
+}

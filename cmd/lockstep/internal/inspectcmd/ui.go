@@ -1,0 +1,88 @@
+package inspectcmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/gateway/loopback"
+	"lockstep/internal/clientconfig"
+	"lockstep/transport/certs"
+)
+
+func uiCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ui",
+		Short: "Show in a browser what is stuck, who holds it, and how the cluster is",
+		Long: `Serves the web page on this machine until Ctrl-C, and prints its address. The page uses your
+certificate, so it shows what you may see and offers what you may do. The browser needs no
+certificate and no password.
+
+The address lets in one browser, and works once. Other users of this machine and other web
+sites cannot use the page. The address of a view, as the browser shows it, contains no secret.
+A colleague opens the same view by pasting it into the search box of their own page.`,
+		Example: `  lockstep ui
+  lockstep ui --cluster prod
+  ssh -t -L 7409:127.0.0.1:7409 bastion lockstep ui --port 7409`,
+		Args: cli.ExactArgs(),
+	}
+	// Whoever serves a known port first can leave a service worker in the browser, which would read the next ticket.
+	port := cmd.Flags().Uint16("port", 0, "`port` on 127.0.0.1; fix it only if you trust the users of this machine (default: any free one)")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return serveUI(cmd.Context(), conn, out, *port) }
+	return cmd
+}
+
+func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint16) error {
+	c, err := conn.Open(ctx) // checks the certificates and the cluster's name, and learns the members
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	listener, err := loopback.Listen(port)
+	if err != nil {
+		return cli.Usagef("lockstep ui: %v: choose another port with --port", err)
+	}
+	found := conn.Locate()
+	proxy := loopback.Proxy(loopback.Cluster{
+		Addresses:   func() []string { return addressesOf(c, found) },
+		Credentials: func() (*certs.Credentials, error) { return credentialsOf(found) },
+	})
+	intro := "open this address in a browser; Ctrl-C stops the page"
+	server := loopback.Serve(listener, loopback.NewTickets(proxy, func(ticket string) {
+		out.Notef("%s", intro)
+		_, _ = fmt.Fprintf(out.Stdout, "http://%s/#/?ticket=%s\n", listener.Addr(), ticket)
+		intro = "a browser has used that address; if it was not yours, press Ctrl-C. To come in again:"
+	}))
+	<-ctx.Done()
+	return server.Close()
+}
+
+// addressesOf returns the configured addresses and, unless the client must stay behind a proxy, those of the other members.
+func addressesOf(c *client.Client, found *clientconfig.Found) []string {
+	addresses := slices.Clone(found.Endpoints)
+	for _, m := range c.Home().Members() {
+		if found.OnlyEndpoints.Value != "true" && !slices.Contains(addresses, m.Address) {
+			addresses = append(addresses, m.Address)
+		}
+	}
+	return addresses
+}
+
+// credentialsOf reads the certificates, which may have been renewed.
+func credentialsOf(found *clientconfig.Found) (*certs.Credentials, error) {
+	files, err := found.Read()
+	if err != nil {
+		return nil, err
+	}
+	own, err := certs.Load(files.CA, certs.Pair{Cert: files.Cert, Key: files.Key}, time.Now)
+	if err != nil {
+		return nil, err
+	}
+	own.ServerName = found.ServerName.Value
+	return own, nil
+}

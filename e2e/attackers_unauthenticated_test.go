@@ -1,0 +1,127 @@
+//go:build unix
+
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/transport"
+	"lockstep/transport/certs/pki"
+)
+
+// These attackers have no business with the cluster. They end, and so fail the benchmark, if they get what they want.
+
+// noMember is a node that has a certificate, and never was a member.
+const noMember = "n9"
+
+// oldNode has the key of a node that is no member. It says that it has data of the cluster, and relays for the operator.
+func (h *hostile) oldNode() error {
+	asNode, err := networkOf(os.Getenv("LOCKSTEP_DATA"), pki.NodeFile, pki.NodeKeyFile)
+	if err != nil {
+		return err
+	}
+	admitted := make(chan error)
+	for _, address := range h.nodes {
+		asClient, err := h.network.Dial(context.Background(), address)
+		if err != nil {
+			return err
+		}
+		first := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: client.ProtocolVersion}
+		node, err := greet(asClient, transport.PurposeOps, first)
+		if err != nil {
+			return err
+		}
+		for range 5 {
+			go func() {
+				for !relayForOperator(asNode, address, node) {
+					continue
+				}
+				admitted <- errors.New("a node has accepted a relay from " + noMember)
+			}()
+		}
+	}
+	return <-admitted
+}
+
+// relayForOperator tries to relay until the node closes the connection, or accepts. node is what it has told a client.
+func relayForOperator(asNode transport.Network, address string, node *lockstepv1.Welcome) (accepted bool) {
+	conn, err := asNode.Dial(context.Background(), address)
+	if err != nil {
+		return false
+	}
+	defer conn.Close("done")
+	hello := func(h *lockstepv1.Hello) *lockstepv1.Hello {
+		h.Version, h.Cluster, h.Epoch, h.FromNode, h.ToNode = node.GetVersion(), node.GetCluster(), node.GetEpoch(), noMember, node.GetNode()
+		return h
+	}
+	for conn.Context().Err() == nil {
+		said := &lockstepv1.Introduction{
+			Disk: fmt.Sprintf("%032x", rand.Uint64()), ClusterId: node.GetClusterId(), Start: 1, Process: rand.Uint64(),
+			Term: 1, LastTerm: 1, LastIndex: 1,
+		}
+		// It goes on whatever the response is.
+		_, _ = greet(conn, transport.PurposeHeartbeat, hello(&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: said}))
+		response, err := greet(conn, transport.PurposeOps, hello(&lockstepv1.Hello{
+			Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: "operator", RelayedConnection: 1,
+		}))
+		if err == nil && response.GetProblem() == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// greet says Hello on a new stream, and ends the stream after the response.
+func greet(conn transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
+	stream, err := conn.OpenStream(conn.Context(), purpose)
+	if err != nil {
+		return nil, err
+	}
+	defer stream.Reset()
+	frame, _ := transport.AppendMessage(nil, hello) // it is valid
+	if _, err := stream.Write(frame); err != nil {
+		return nil, err
+	}
+	welcome := new(lockstepv1.Welcome)
+	err = transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrame), welcome)
+	if p := welcome.GetProblem(); p.GetCode() == lockstepv1.Code_CODE_VERSION {
+		panic("the attack gets no further than its Hello: " + p.GetDetail())
+	}
+	return welcome, err
+}
+
+// foreignHost asks for the metrics as a web page does whose name points to the node, with as many connections as a browser opens.
+func (h *hostile) foreignHost() error {
+	const connections = 6
+	browser := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
+	served := make(chan error)
+	for i := range connections * len(h.admins) {
+		request, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+h.admins[i%len(h.admins)]+"/metrics", nil)
+		if err != nil {
+			return err
+		}
+		request.Host = "attacker.example"
+		go func() {
+			for {
+				response, err := browser.Do(request)
+				if err != nil {
+					continue
+				}
+				_, _ = io.Copy(io.Discard, response.Body) // only the status matters
+				response.Body.Close()
+				if response.StatusCode == http.StatusOK {
+					served <- errors.New("a node has served its metrics for a foreign host")
+				}
+			}
+		}()
+	}
+	return <-served
+}

@@ -1,0 +1,112 @@
+//go:build unix
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+// TestCAReplacedTwelveTimesUnderLoad follows docs/run.md. No client may notice anything:
+// neither one that stays connected, nor one that starts in between.
+func TestCAReplacedTwelveTimesUnderLoad(t *testing.T) {
+	testenv.Slow(t, "runs a long load")
+	const replacements, clients = 12, 8
+	const pause = 20 * time.Millisecond // leaves time for the commands on a small machine
+	c := harness.StartCluster(t, harness.Options{})
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+
+	var over atomic.Bool
+	var rounds atomic.Int64
+	var inside, last [3]atomic.Uint64 // number of holders, and the latest token
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer over.Store(true)
+	for i := range clients {
+		cl := c.Client(t)
+		wg.Go(func() {
+			session, err := cl.NewSession(ctx)
+			if !assert.NoError(t, err) {
+				return
+			}
+			kept, err := session.Lock(fmt.Sprintf("/kept/%d", i)).Acquire(ctx)
+			if !assert.NoError(t, err) {
+				return
+			}
+			for !over.Load() {
+				if err := session.Lock(fmt.Sprintf("/shared/%d", i%3)).Do(ctx, func(_ context.Context, g *client.Grant) error {
+					assert.EqualValues(t, 1, inside[i%3].Add(1), "holders")
+					assert.Greater(t, uint64(g.Token()), last[i%3].Swap(uint64(g.Token())))
+					inside[i%3].Add(^uint64(0))
+					return nil
+				}); !assert.NoError(t, err) {
+					return
+				}
+				rounds.Add(1)
+				time.Sleep(pause)
+			}
+			assert.True(t, kept.Held(), "the lock of client %d", i)
+			assert.NoError(t, session.End(ctx))
+		})
+	}
+	wg.Go(func() {
+		for !over.Load() {
+			if code, out := c.Run(t, "lock", "/command", "--", "true"); !assert.Zero(t, code, out) {
+				return
+			}
+			time.Sleep(10 * pause)
+		}
+	})
+
+	run := func(args ...string) {
+		p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: append([]string{"certs"}, args...)})
+		require.Zero(t, p.Wait(t), p.Output())
+	}
+	pki, folders := filepath.Join(c.Data, "pki"), []string{filepath.Join(c.Data, "client")}
+	for _, n := range c.Nodes {
+		folders = append(folders, filepath.Join(c.Data, n.Name))
+	}
+	// step runs a command, renews all certificates, and waits until the nodes use them.
+	step := func(name string, done func(*admin.Certificates) bool) {
+		run("ca", name, "--dir", pki)
+		run(append([]string{"renew", "--ca-dir", pki}, folders...)...)
+		for _, n := range c.Nodes {
+			n.Process.Signal(t, syscall.SIGHUP)
+		}
+		harness.Eventually(t, name+" on all nodes", func() bool {
+			return !slices.ContainsFunc(c.Nodes, func(n *harness.Node) bool {
+				s := c.Status(n)
+				return s == nil || !done(s.Certificates)
+			})
+		})
+	}
+	first := c.Status(c.Nodes[0]).Certificates.Issuer
+	former := first
+	began := time.Now()
+	for range replacements {
+		before := rounds.Load()
+		step("add", func(now *admin.Certificates) bool { return len(now.CAs) == 2 && now.Issuer == former })
+		step("use", func(now *admin.Certificates) bool { return now.Issuer != former })
+		step("drop", func(now *admin.Certificates) bool { return len(now.CAs) == 1 })
+		former = c.Status(c.Nodes[0]).Certificates.Issuer
+		harness.Eventually(t, "clients go on", func() bool { return rounds.Load() > before })
+	}
+	require.NotEqual(t, first, former)
+	t.Logf("%d replacements in %v, %d locks meanwhile", replacements, time.Since(began).Round(time.Millisecond), rounds.Load())
+}

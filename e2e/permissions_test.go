@@ -1,0 +1,74 @@
+//go:build unix
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
+)
+
+// An operator loads a file of rules that is older than a revocation. The stolen key must not work again unless
+// the operator confirms it.
+func TestOldRulesDoNotReadmitAStolenKey(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{})
+	run := func(want int, args ...string) string {
+		t.Helper()
+		code, out := c.Run(t, append([]string{"acl"}, args...)...)
+		require.Equal(t, want, code, out)
+		return out
+	}
+	file := filepath.Join(t.TempDir(), "permissions.yaml")
+	require.NoError(t, os.WriteFile(file,
+		[]byte("rules:\n- {principal: operator, path: /, permissions: admin}\n- {principal: ann, path: /ann, permissions: admin}\n"), 0o600))
+	run(0, "load", file)
+	assert.Contains(t, run(0, "revoke", "ann"), "+ certificates of ann issued before ")
+
+	assert.Contains(t, run(0, "load", file, "--dry-run"), "- certificates of ann issued before ")
+	assert.Contains(t, run(75, "load", file), "certificates of ann issued before ")
+	run(0, "load", file, "--yes", "--keep-revocations")
+	assert.Contains(t, run(0), "REVOKED", "nothing has been changed")
+	assert.Contains(t, run(0, "load", file, "--yes"), "- certificates of ann issued before ")
+	assert.NotContains(t, run(0), "REVOKED")
+}
+
+// Without the permission to read, a listing is rejected. An empty one would say that there is nothing.
+func TestListingsSayThatAPermissionIsMissing(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{})
+	for _, listing := range []string{"locks", "waiters", "sessions", "deadlocks"} {
+		code, out := c.Run(t, listing)
+		assert.Zero(t, code, out)
+	}
+	for _, rule := range [][]string{{"operator", "/", "admin"}, {"reader", "/jobs", "read"}} {
+		code, out := c.Run(t, append([]string{"acl", "allow"}, rule...)...)
+		require.Zero(t, code, out)
+	}
+	ca, err := pki.CA(filepath.Join(c.Data, "pki"))
+	require.NoError(t, err)
+	as := func(principal string, args ...string) (int, string) {
+		dir := filepath.Join(c.Data, principal)
+		if _, err := os.Stat(dir); err != nil {
+			require.NoError(t, pki.IssueClient(ca, dir, principal, certs.Validity{Now: time.Now(), For: time.Hour}))
+		}
+		return c.Run(t, append([]string{
+			"--ca", filepath.Join(dir, pki.CAFile), "--cert", filepath.Join(dir, pki.ClientFile), "--key", filepath.Join(dir, pki.ClientKeyFile),
+		}, args...)...)
+	}
+	for _, listing := range []string{"locks", "waiters", "sessions", "deadlocks"} {
+		code, out := as("stranger", listing)
+		assert.Equal(t, 77, code, out)
+		assert.Contains(t, out, `"stranger" may not read /: ask an operator for the permission`, listing)
+		code, out = as("reader", listing)
+		assert.Zero(t, code, out)
+	}
+}

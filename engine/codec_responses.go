@@ -1,0 +1,150 @@
+package engine
+
+import "time"
+
+// keptKind numbers the kinds of answers that are kept for retries. 0 means that the response is not
+// kept.
+type keptKind uint8
+
+// respond encodes a response that is kept for retries.
+func (x codec) respond(result *Result) codec {
+	var kind keptKind
+	if x.writes() {
+		kind = (*result).kept()
+	}
+	x = x.byte((*byte)(&kind))
+	if !x.writes() {
+		if int(kind) >= len(newKept) || newKept[kind] == nil {
+			*result = new(Done)
+			return x.must(false)
+		}
+		*result = newKept[kind]()
+	}
+	return x.keptBody(*result)
+}
+
+func (x codec) granted(a *Granted) codec {
+	return x.grants(&a.Grant, &a.And).span(&a.HoldRemaining, MaxHold).position(&a.Position)
+}
+
+func (x codec) cancelled(a *Cancelled) codec {
+	return x.byte((*byte)(&a.Outcome)).grants(&a.Grant, &a.And).span(&a.HoldRemaining, MaxHold).position(&a.Position)
+}
+
+func (x codec) rejected(a *Rejected) codec {
+	x = x.byte((*byte)(&a.Reason)).someGrant(&a.Holder).cause(&a.Cause).span(&a.RetryAfter, time.Duration(MaxLogTime))
+	x = x.uint(&a.Age).links(&a.Links).position(&a.Position)
+	if a.Reason.hasCustomDetail() {
+		return x.string(&a.Detail)
+	}
+	if !x.writes() {
+		a.Detail = detail(a.Reason, a.Cause)
+	}
+	return x
+}
+
+func (x codec) cause(c *Cause) codec {
+	x = x.string(&c.Limit).uint32(&c.Quota).byte((*byte)(&c.Permission)).string(&c.Path)
+	return x.byte((*byte)(&c.EndReason)).string(&c.Cluster).bool(&c.Unconfirmed)
+}
+
+const minGrantBytes = 13
+
+// grants encodes the grants of one request.
+func (x codec) grants(first *Grant, and *[]Grant) codec {
+	x = elements(x.grant(first), and, minGrantBytes)
+	for i := range *and {
+		x = x.grant(&(*and)[i])
+	}
+	return x
+}
+
+// grant encodes a grant within a response. The zero Grant takes one byte.
+func (x codec) grant(g *Grant) codec {
+	x = x.string(&g.Path)
+	if g.Path == "" {
+		return x
+	}
+	more := g.First != 0 || g.Permits != 0 || g.Revocation != 0 || g.Persistent
+	x = x.session(&g.Session).owner(&g.Owner).markedMode(&g.Mode, &more)
+	x = x.token(&g.Token).token(&g.Floor).uint32(&g.Count)
+	x = x.position(&g.Since).logTime(&g.SinceTime).waiter(&g.Waiter).logTime(&g.Until)
+	if more {
+		x = x.extras(&g.First, &g.Permits, &g.Revocation, &g.Persistent, &g.Source)
+		x = x.must(g.Source == nil)
+	}
+	return x
+}
+
+// someGrant encodes a grant that may be nil.
+func (x codec) someGrant(g **Grant) codec {
+	var some Grant
+	if *g != nil {
+		some = **g
+	}
+	x = x.grant(&some)
+	if !x.writes() && some.Path != "" {
+		*g = &some
+	}
+	return x
+}
+
+func (x codec) mode(m *Mode) codec {
+	x = x.byte((*byte)(m))
+	if !x.writes() && !m.Valid() {
+		*m, x.data = 0, nil
+	}
+	return x
+}
+
+// moreFollows is set in the byte of a mode if extras follow the record.
+const moreFollows = 0x80
+
+// markedMode encodes a mode together with the flag that extras follow.
+func (x codec) markedMode(m *Mode, more *bool) codec {
+	marked := *m
+	if *more {
+		marked |= moreFollows
+	}
+	x = x.byte((*byte)(&marked))
+	if x.writes() {
+		return x
+	}
+	*m, *more = marked&^moreFollows, marked&moreFollows != 0
+	return x.must(m.Valid())
+}
+
+// Extras are fields that few grants have. A bit set says which of them follow.
+const (
+	extraFirst      = 1 << 0
+	extraPermits    = 1 << 1
+	extraRevocation = 1 << 2
+	extraPersistent = 1 << 3 // no value follows
+	extraSource     = 1 << 4
+)
+
+func (x codec) extras(first *Token, permits *uint32, revocation *uint64, persistent *bool, source **Source) codec {
+	which := uint64(0)
+	for i, set := range [...]bool{*first != 0, *permits != 0, *revocation != 0, *persistent, *source != nil} {
+		if set {
+			which |= 1 << i
+		}
+	}
+	x = x.uint(&which).must(which != 0 && which < extraSource<<1)
+	if which&extraFirst != 0 {
+		x = x.token(first).must(*first != 0)
+	}
+	if which&extraPermits != 0 {
+		x = x.uint32(permits).must(*permits != 0)
+	}
+	if which&extraRevocation != 0 {
+		x = x.uint(revocation).must(*revocation != 0)
+	}
+	if which&extraSource != 0 {
+		x = x.source(source)
+	}
+	if !x.writes() {
+		*persistent = which&extraPersistent != 0
+	}
+	return x
+}

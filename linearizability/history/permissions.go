@@ -1,0 +1,56 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Permissions is a set of permissions, numbered as in lockstep.v1.AccessRule.
+type Permissions uint8
+
+// The permissions.
+const (
+	Read    Permissions = 1
+	Acquire Permissions = 2
+	Write   Permissions = 4
+	Force   Permissions = 8
+	Admin   Permissions = 16
+)
+
+var permissionNames = []string{"read", "acquire", "value", "force", "admin"}
+
+// String returns the names of the permissions, separated by commas.
+func (r Permissions) String() string {
+	var all []string
+	for i, name := range permissionNames {
+		if r&(1<<i) != 0 {
+			all = append(all, name)
+		}
+	}
+	return strings.Join(all, ",")
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (r Permissions) MarshalText() ([]byte, error) {
+	if r >= 1<<len(permissionNames) {
+		return nil, fmt.Errorf("%w: the number %d is not a set of %q", ErrValue, uint8(r), permissionNames)
+	}
+	return []byte(r.String()), nil
+}
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (r *Permissions) UnmarshalText(text []byte) error {
+	*r = 0
+	if len(text) == 0 {
+		return nil
+	}
+	for name := range strings.SplitSeq(string(text), ",") {
+		i := slices.Index(permissionNames, name)
+		if i < 0 {
+			return fmt.Errorf("%w: %q is not one of %q", ErrValue, name, permissionNames)
+		}
+		*r |= 1 << i
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package model
+
+import (
+	"slices"
+	"strings"
+
+	"lockstep/linearizability/history"
+)
+
+// ACL is an access control list. With the zero ACL, everybody may do everything.
+type ACL struct {
+	rules   []history.AccessRule
+	quotas  []history.Quota
+	revoked []history.RevokedCertificate
+	// version counts how often a list was set.
+	version uint64
+}
+
+// ACL returns the current access control list.
+func (s *Service) ACL() ACL { return s.acl }
+
+func (s *Service) newACL(l history.ACL) ACL {
+	return ACL{rules: l.Rules.Items(), quotas: l.Quotas.Items(), revoked: l.Revoked.Items(), version: s.acl.version + 1}
+}
+
+// matches reports whether a pattern describes a principal.
+func matches(pattern, principal string) bool {
+	if start, open := strings.CutSuffix(pattern, "*"); open {
+		return strings.HasPrefix(principal, start)
+	}
+	return pattern == principal
+}
+
+// May reports whether a principal has a permission at a path. Every permission includes read, and admin
+// includes all others. Without rules, everybody may do everything.
+func (a *ACL) May(principal string, permission history.Permissions, path string) bool {
+	return len(a.rules) == 0 || slices.ContainsFunc(a.rules, func(r history.AccessRule) bool {
+		return matches(r.Principal, principal) && Below(path, r.Path) &&
+			(permission == history.Read || r.Permissions&(permission|history.Admin) != 0)
+	})
+}
+
+// ReadsAnyBelow reports whether a principal may read any path at or below a prefix.
+func (a *ACL) ReadsAnyBelow(principal, prefix string) bool {
+	return a.May(principal, history.Read, prefix) || slices.ContainsFunc(a.rules, func(r history.AccessRule) bool {
+		return matches(r.Principal, principal) && Below(r.Path, prefix)
+	})
+}
+
+// operator reports whether a principal may change permissions.
+func (a *ACL) operator(principal string) bool { return a.May(principal, history.Admin, everything) }
+
+// powerless reports whether a principal has no permission anywhere.
+func (a *ACL) powerless(principal string) bool {
+	return len(a.rules) > 0 && !slices.ContainsFunc(a.rules, func(r history.AccessRule) bool { return matches(r.Principal, principal) })
+}
+
+// setACL replaces the access control list, unless nobody could change it afterwards, or the operator
+// loses permissions by mistake. Requests whose principals may no longer acquire their locks stop waiting.
+func (s *Service) setACL(x *session, c *history.Command) history.Result {
+	next := s.newACL(c.ACL)
+	governed := slices.ContainsFunc(next.rules, func(r history.AccessRule) bool {
+		return r.Path == everything && r.Permissions&history.Admin != 0
+	})
+	revokesItself := slices.ContainsFunc(next.revoked, func(r history.RevokedCertificate) bool {
+		return r.Principal == x.principal && r.Serial == "" && !slices.Contains(s.acl.revoked, r)
+	})
+	turnsOff := len(next.rules) == 0 && len(s.acl.rules) > 0
+	switch {
+	case c.Version != s.acl.version:
+		return s.reject(history.ReasonVersion)
+	case len(next.rules) > 0 && !governed, !c.AllowLockout && (turnsOff || revokesItself || !next.operator(x.principal)):
+		return s.reject(history.ReasonLockout)
+	}
+	s.acl = next
+	s.change(history.Change{Kind: history.ChangeACLSet, Path: everything, Session: x.id, Name: x.principal})
+	s.reviewing = (pass{})
+	if len(next.rules) > 0 {
+		s.reviewing.begin()
+	}
+	s.review()
+	return s.done()
+}
+
+// mayWait reports whether the principal of a request may acquire all its locks.
+func (s *Service) mayWait(w *waiter) bool {
+	return !slices.ContainsFunc(w.requested, func(r history.LockRequest) bool {
+		return !s.acl.May(w.session.principal, history.Acquire, r.Path)
+	})
+}
+
+// authorize denies a request that the ACL does not allow. Otherwise it returns the zero Result.
+func (s *Service) authorize(x *session, c *history.Command) history.Result {
+	below := s.acl.quota(x.principal, func(q history.Quota) uint32 { return q.PriorityBelow })
+	if c.Kind == history.CommandAcquire && below > 0 && int(c.Priority) >= below {
+		return s.overLimit(history.ReasonForbidden, "priority", below)
+	}
+	permission, path := requests[c.Kind].permission, c.Path
+	switch c.Kind { //nolint:exhaustive // the row says all about the other requests
+	case history.CommandAcquire:
+		for _, r := range c.And.Items() {
+			if !s.acl.May(x.principal, permission, r.Path) {
+				path = r.Path
+			}
+		}
+	case history.CommandConvert:
+		if g := s.grantNamed(x, c.Owner, c.Path, c.Token); g != nil && !history.Adds(c.Mode, g.mode) {
+			return history.Result{}
+		}
+	case history.CommandRevoke:
+		if g := s.holder(c.Path, c.Token); g != nil && g.session == s.nobody && g.maker == x.principal {
+			return history.Result{} // it left the lock behind
+		}
+	case history.CommandSetACL, history.CommandInitRoutes, history.CommandSetClusters, history.CommandSetRoutes, history.CommandSpread,
+		history.CommandDrain, history.CommandCopyValues, history.CommandTransferRange:
+		path = everything
+	}
+	if permission == 0 || s.acl.May(x.principal, permission, path) {
+		return history.Result{}
+	}
+	return s.lacks(permission, path)
+}
+
+// lacks denies a request because its principal lacks a permission on path.
+func (s *Service) lacks(permission history.Permissions, path string) history.Result {
+	r := s.reject(history.ReasonForbidden)
+	r.Permission, r.Path = permission.String(), path
+	return r
+}
+
+// overLimit rejects a request that exceeds a limit. quota is 0 unless the ACL sets that limit.
+func (s *Service) overLimit(reason history.Reason, limit string, quota int) history.Result {
+	r := s.reject(reason)
+	r.Limit, r.Quota = limit, uint32(quota)
+	return r
+}
+
+// review continues to end the waits of requests whose principals have lost their permissions.
+func (s *Service) review() {
+	s.proceed(&s.reviewing, 0, func(w *waiter) {
+		if !w.session.over() && !s.mayWait(w) {
+			s.dismiss(w, history.EndForbidden)
+		}
+	})
+}

@@ -1,0 +1,233 @@
+package nodes_test
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/authz"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/serve"
+)
+
+// attack is a request of a stranger about what belongs to the victim.
+type attack struct {
+	ask func(a *attacker) *lockstepv1.ClientFrame
+	// sound reports whether the response is right. The test checks all answers for leaks anyway.
+	sound func(f *lockstepv1.NodeFrame) bool
+}
+
+type attacker struct {
+	*guest
+	victim uint64
+	grant  *lockstepv1.Grant
+}
+
+func forbidden(f *lockstepv1.NodeFrame) bool {
+	return f.GetRejection().GetReason() == lockstepv1.Reason_REASON_FORBIDDEN
+}
+
+func rejectedWith(r lockstepv1.Reason) func(*lockstepv1.NodeFrame) bool {
+	return func(f *lockstepv1.NodeFrame) bool { return f.GetRejection().GetReason() == r }
+}
+
+func notBound(f *lockstepv1.NodeFrame) bool {
+	return f.GetProblem().GetCode() == lockstepv1.Code_CODE_NOT_BOUND
+}
+
+// theirs returns the header of a request that pretends to come from the victim's session.
+func (a *attacker) theirs() *lockstepv1.RequestHeader {
+	return &lockstepv1.RequestHeader{Session: a.victim, Sequence: 1000}
+}
+
+// attacks has an entry for every request of the protocol. Whoever adds a request says here what a
+// principal without permissions gets for it.
+var attacks = map[protoreflect.Name]attack{
+	"open_session": {func(a *attacker) *lockstepv1.ClientFrame {
+		return openSession([]byte("another secret, long enough"))
+	}, func(f *lockstepv1.NodeFrame) bool { return f.GetSessionOpened() != nil }},
+	"bind_session": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: a.victim, Secret: a.secret}},
+		}
+	}, rejectedWith(lockstepv1.Reason_REASON_SESSION_UNKNOWN)},
+	"end_session": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: a.theirs()}}}
+	}, notBound},
+	"acquire": {func(a *attacker) *lockstepv1.ClientFrame { return a.acquireFrame("/victim/1", 0, 0) }, forbidden},
+	"release": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Release{
+			Release: &lockstepv1.Release{Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken()},
+		}}
+	}, rejectedWith(lockstepv1.Reason_REASON_NOT_HOLDER)},
+	"cancel": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: a.theirs(), Target: 1}}}
+	}, notBound},
+	"get_session": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: a.victim}}}
+	}, notBound},
+	"validate": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Validate{
+			Validate: &lockstepv1.Validate{Session: a.victim, Owner: 1, Path: "/victim/1", Token: a.grant.GetToken()},
+		}}
+	}, notBound},
+	"list_locks": {func(a *attacker) *lockstepv1.ClientFrame { return listLocks(nil, "/", "", 0) }, func(f *lockstepv1.NodeFrame) bool {
+		return len(f.GetLockList().GetLocks()) == 1
+	}},
+	"list_sessions": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: &lockstepv1.ListSessions{}}}
+	}, func(f *lockstepv1.NodeFrame) bool { return len(f.GetSessionList().GetSessions()) > 0 }},
+	"get_wait_graph": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetWaitGraph{GetWaitGraph: &lockstepv1.GetWaitGraph{Prefix: "/victim"}}}
+	}, forbidden},
+	"list_waiters": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/victim"}}}
+	}, forbidden},
+	"get_status": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}
+	}, func(f *lockstepv1.NodeFrame) bool {
+		s := f.GetStatus()
+		return s.GetCountsHidden() &&
+			s.GetSessions()+s.GetLocks()+s.GetWaiters()+s.GetValues()+s.GetLastToken()+s.GetRequests()+s.GetClients()+s.GetDigestIndex() == 0 &&
+			s.GetLeases() == 0 && s.GetDigest() == "" && s.GetBackups() == nil
+	}},
+	"get_cluster": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}
+	}, func(f *lockstepv1.NodeFrame) bool {
+		for _, n := range f.GetCluster().GetNodes() {
+			if s := n.GetStatus(); !s.GetCountsHidden() || s.GetSessions()+s.GetLocks()+s.GetLastToken() != 0 {
+				return false
+			}
+		}
+		return len(f.GetCluster().GetNodes()) > 0
+	}},
+	"convert": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Convert{Convert: &lockstepv1.Convert{
+			Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken(), Mode: lockstepv1.Mode_MODE_SHARED,
+		}}}
+	}, forbidden},
+	"extend": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Extend{Extend: &lockstepv1.Extend{
+			Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken(), HoldNs: int64(time.Hour),
+		}}}
+	}, forbidden},
+	"set_rules": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{
+			SetRules: &lockstepv1.SetRules{Header: a.header(), Path: "/victim", Policy: lockstepv1.Policy_POLICY_RANDOM},
+		}}
+	}, forbidden},
+	"list_rules": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/victim"}}}
+	}, forbidden},
+	"list_deadlocks": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListDeadlocks{ListDeadlocks: &lockstepv1.ListDeadlocks{}}}
+	}, func(f *lockstepv1.NodeFrame) bool {
+		return f.GetDeadlockList() != nil && len(f.GetDeadlockList().GetDeadlocks()) == 0
+	}},
+	"explain": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/victim/1"}}}
+	}, forbidden},
+	"set_value": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{
+			SetValue: &lockstepv1.SetValue{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Data: []byte("mine")},
+		}}
+	}, forbidden},
+	"revoke": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{
+			Revoke: &lockstepv1.Revoke{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Now: true},
+		}}
+	}, forbidden},
+	"revocation_seen": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_RevocationSeen{RevocationSeen: &lockstepv1.RevocationSeen{Header: a.theirs(), Number: 1}},
+		}
+	}, notBound},
+	"send_heartbeats": {func(a *attacker) *lockstepv1.ClientFrame {
+		return nodestest.Heartbeats(0, a.victim)
+	}, func(f *lockstepv1.NodeFrame) bool {
+		results := f.GetHeartbeatReply().GetResults()
+		return len(results) == 1 && results[0].GetState() == lockstepv1.HeartbeatResult_STATE_NOT_BOUND && results[0].GetTtlNs() == 0
+	}},
+	"list_members": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}}
+	}, func(f *lockstepv1.NodeFrame) bool {
+		return len(f.GetMemberList().GetMembers()) == 3 &&
+			!slices.ContainsFunc(f.GetMemberList().GetMembers(), func(m *lockstepv1.MemberInfo) bool { return m.GetDisk() != "hidden" })
+	}},
+	"change_member": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{
+			ChangeMember: &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REMOVE, Node: "n1"},
+		}}
+	}, forbidden},
+	"list_history": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/victim"}}}
+	}, forbidden},
+	"get_routes": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{}}}
+	}, func(f *lockstepv1.NodeFrame) bool { return f.GetRoutes() != nil && f.GetRoutes().GetTable() == nil }},
+	"get_range": {func(*attacker) *lockstepv1.ClientFrame {
+		m := &lockstepv1.GetRange{Range: &lockstepv1.Range{Prefix: "/victim"}, List: true}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRange{GetRange: m}}
+	}, forbidden},
+	"init_routes": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: &lockstepv1.InitRoutes{Header: a.header()}}}
+	}, forbidden},
+	"set_clusters": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: &lockstepv1.SetClusters{Header: a.header()}}}
+	}, forbidden},
+	"set_routes": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: a.header()}}}
+	}, forbidden},
+	"spread": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Spread{Spread: &lockstepv1.Spread{Header: a.header()}}}
+	}, forbidden},
+	"drain": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: a.header()}}}
+	}, forbidden},
+	"copy_values": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{Header: a.header()}}}
+	}, forbidden},
+	"transfer_range": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: &lockstepv1.TransferRange{Header: a.header()}}}
+	}, forbidden},
+	"set_acl": {func(a *attacker) *lockstepv1.ClientFrame {
+		return aclFrame(a.guest, 1, allow("stranger", "/", authz.Admin))
+	}, forbidden},
+	"get_acl": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{}}}
+	}, func(f *lockstepv1.NodeFrame) bool {
+		usage := f.GetAcl().GetUsage()
+		return len(f.GetAcl().GetRules()) == 1 && !f.GetAcl().GetOperator() && len(usage) == 1 && usage[0].GetPrincipal() == "stranger"
+	}},
+	"acquire_lease": {func(*attacker) *lockstepv1.ClientFrame { return leaseFrame("/victim/1", []byte("0123456789abcdef")) }, forbidden},
+	"extend_lease": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: leaked}}}
+	}, forbidden},
+	"release_lease": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: leaked}}}
+	}, forbidden},
+	"await_lease": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: leaked}}}
+	}, func(f *lockstepv1.NodeFrame) bool { return f.GetDone() != nil }},
+	"change_keys": {func(*attacker) *lockstepv1.ClientFrame {
+		return keysFrame(1, putKey("/mine/key", ""), &lockstepv1.KeyChange{Path: "/victim/key"})
+	}, forbidden},
+	"share_script": {func(*attacker) *lockstepv1.ClientFrame {
+		return scriptFrame(&lockstepv1.ShareScript{Sha1: serve.ScriptName([]byte(hush))})
+	}, func(f *lockstepv1.NodeFrame) bool { return f.GetScript() != nil }},
+	"list_leftovers": {func(a *attacker) *lockstepv1.ClientFrame {
+		list := &lockstepv1.ListLeftovers{Prefix: "/victim"}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeftovers{ListLeftovers: list}}
+	}, forbidden},
+}
+
+// leaked is the secret of a lease of the victim.
+var leaked = []byte("the secret of a lease")
+
+func leaseFrame(path string, secret []byte) *lockstepv1.ClientFrame {
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{
+		AcquireLease: &lockstepv1.AcquireLease{Secret: secret, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE},
+	}}
+}

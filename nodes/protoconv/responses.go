@@ -1,0 +1,68 @@
+package protoconv
+
+import (
+	"fmt"
+	"strings"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+// Response translates the engine's result into a frame without an ID. It panics if the result
+// cannot answer a client's request, because that is a bug.
+func Response(result engine.Result) *lockstepv1.NodeFrame {
+	frame := response(result)
+	if frame == nil {
+		panic(fmt.Sprintf("wire: %T is not an answer to a client request", result))
+	}
+	return frame
+}
+
+// A result becomes the message with the same name and the same fields. These are the exceptions.
+//
+//lockstep:copy toOpened(*engine.Opened) *lockstepv1.SessionOpened
+//lockstep:copy toCancelled(*engine.Cancelled) *lockstepv1.Cancelled Grant=-
+//lockstep:copy toLeased(*engine.Leased) *lockstepv1.Leased Grant=-
+//lockstep:copy toRejection(*engine.Rejected) *lockstepv1.Rejection Addresses=- Federated=- Permission=-
+
+func finishToCancelled(m *lockstepv1.Cancelled, r *engine.Cancelled) {
+	if r.Outcome == engine.WasGranted {
+		m.Grant = Grant(&r.Grant)
+	}
+}
+
+func finishToLeased(m *lockstepv1.Leased, r *engine.Leased) {
+	if r.Waiter == 0 {
+		m.Grant = Grant(&r.Grant)
+	}
+}
+
+func finishToRejection(m *lockstepv1.Rejection, r *engine.Rejected) {
+	m.Permission = r.Permission.String()
+	if len(r.Links) > 0 {
+		m.Detail += ": " + circle(r.Links)
+	}
+}
+
+// circle describes in words which owner waits for which.
+func circle(links []engine.Link) string {
+	var b strings.Builder
+	for i := range links {
+		l, next := &links[i], &links[(i+1)%len(links)]
+		if i > 0 {
+			b.WriteString(", ")
+		}
+		fmt.Fprintf(&b, "session %d waits for %s, ", l.Session, l.Path)
+		if l.Token != 0 {
+			// The next owner holds it, or is nested in an owner that does.
+			while := fmt.Sprintf("session %d", next.Session)
+			if len(links) == 1 {
+				while = "it"
+			}
+			fmt.Fprintf(&b, "which stays locked (token %d) while %s waits", l.Token, while)
+		} else {
+			fmt.Fprintf(&b, "behind session %d", next.Session)
+		}
+	}
+	return b.String()
+}

@@ -1,0 +1,118 @@
+package protoconv
+
+import (
+	"encoding/hex"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/engine/authz"
+)
+
+//lockstep:copy Grant(*engine.Grant) *lockstepv1.Grant Lease=- Link=- TraceId=-
+//lockstep:copy toLink(*engine.Link) *lockstepv1.Deadlock_Link Label=-
+//lockstep:copy Waiter(*engine.Waiter) *lockstepv1.Waiter Waiter=ID
+//lockstep:copy WaitOutcome(*engine.WaitOutcome) *lockstepv1.WaitOutcome
+//lockstep:copy Deadlock(*engine.Deadlock) *lockstepv1.Deadlock
+//lockstep:copy Explained(*engine.Explained) *lockstepv1.ExplainedWaiter Blockers=By
+//lockstep:copy Event(*engine.Event) *lockstepv1.Event Node=- Principal=- ClockNs=- Lease=- Label=-
+//lockstep:copy Session(*engine.SessionInfo) *lockstepv1.SessionInfo Session=ID GrantsPosition=GrantsChanged Ending=-
+//lockstep:also HeardNs=- RequestsPerSecond=- Address=- RemainingNs=-
+//lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=- WaitingSinceNs=- Attempts=- WaitingSession=- MoreHolders=-
+//lockstep:copy WaitGraph(*engine.WaitGraph) *lockstepv1.WaitGraph Sessions=- Info=-
+//lockstep:copy toBlockingLock(*engine.BlockingLock) *lockstepv1.BlockingLock Attempts=-
+//lockstep:copy toACL(*authz.List) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=-
+//lockstep:copy toPassword(*authz.Password) *lockstepv1.Password Hash=- Revoke=-
+//lockstep:copy toAccessRule(*authz.Rule) *lockstepv1.AccessRule
+//lockstep:copy Usage(engine.Usage) *lockstepv1.Usage Locks=- RequestsPerSecond=- Busiest=-
+
+func finishGrant(m *lockstepv1.Grant, g *engine.Grant) {
+	if g.Source == nil {
+		return
+	}
+	m.Link = g.Source.Link
+	if g.Source.TraceContext != "" {
+		m.TraceId = hex.EncodeToString([]byte(g.Source.TraceContext[:engine.TraceIDBytes]))
+	}
+}
+
+func finishEvent(m *lockstepv1.Event, e *engine.Event) {
+	m.Lease = e.Client != nil && e.Client.Lease
+	if e.Kind == engine.EventLeadershipBegan {
+		m.Node = e.Name
+	} else {
+		m.Principal = e.Name
+	}
+}
+
+func finishDeadlock(m *lockstepv1.Deadlock, d *engine.Deadlock) {
+	for i, label := range d.Labels {
+		m.Links[i].Label = label
+	}
+}
+
+func finishUsage(m *lockstepv1.Usage, u engine.Usage) { m.Locks = u.Grants + u.Wanted + u.Leftovers }
+
+// Position translates a position.
+func Position(p engine.Position) *lockstepv1.Position {
+	return &lockstepv1.Position{Index: p.Index, N: p.N}
+}
+
+// FromPosition translates a position. nil stands for the position before all others.
+func FromPosition(p *lockstepv1.Position) engine.Position {
+	return engine.Position{Index: p.GetIndex(), N: p.GetN()}
+}
+
+// Lock translates a lock's state at log time now.
+func Lock(l *engine.LockInfo, now engine.LogTime, isLease func(engine.SessionID) bool) *lockstepv1.Lock {
+	lock := toLock(l)
+	lock.State, lock.NowNs = lockState(l), uint64(now)
+	for _, held := range lock.GetHolders() {
+		held.Path = "" // there may be 100,000 holders
+		held.Lease = isLease(engine.SessionID(held.GetSession()))
+	}
+	return lock
+}
+
+func lockState(l *engine.LockInfo) lockstepv1.LockState {
+	switch {
+	case l.Waiters > 0:
+		return lockstepv1.LockState_LOCK_STATE_QUEUED
+	case len(l.Holders) > 0:
+		return lockstepv1.LockState_LOCK_STATE_HELD
+	case len(l.LockDelays) > 0:
+		return lockstepv1.LockState_LOCK_STATE_CLOSED
+	default:
+		return lockstepv1.LockState_LOCK_STATE_FREE
+	}
+}
+
+// ACL translates an access control list.
+func ACL(l authz.List, version uint64) *lockstepv1.ACL {
+	acl := toACL(&l)
+	acl.Version = version
+	return acl
+}
+
+// Rules translates the rules set at a path. An empty path means that no rules are set.
+func Rules(path string, r engine.Rules) *lockstepv1.Rules {
+	return &lockstepv1.Rules{
+		Path: path, Hierarchy: r.Hierarchy, Policy: lockstepv1.Policy(r.Policy), Deadlocks: lockstepv1.DeadlockScheme(r.Scheme),
+		StepNs: int64(r.Step), Seed: r.Seed,
+	}
+}
+
+// Leftover translates something that outlives its session.
+func Leftover(l engine.Leftover, principal string) *lockstepv1.Leftover {
+	return &lockstepv1.Leftover{Path: l.Path, Kind: lockstepv1.Leftover_Kind(l.Kind), Token: uint64(l.Token), Principal: principal}
+}
+
+// LeftoverAfter translates the position from which a listing continues.
+func LeftoverAfter(l *lockstepv1.Leftover) engine.Leftover {
+	return engine.Leftover{Path: l.GetPath(), Kind: engine.LeftoverKind(Small(l.GetKind())), Token: engine.Token(l.GetToken())}
+}
+
+// ClockMark translates a point after which log time and a leader's clock advanced together.
+func ClockMark(from engine.LogTime, at time.Time) *lockstepv1.ClockMark {
+	return &lockstepv1.ClockMark{LogTimeNs: uint64(from), ClockNs: at.UnixNano()}
+}

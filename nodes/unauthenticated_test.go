@@ -1,0 +1,327 @@
+package nodes_test
+
+import (
+	"context"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes"
+	"lockstep/nodes/audit"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/peers"
+	"lockstep/transport"
+	"lockstep/transport/simnet"
+)
+
+// key is a node's certificate in the hands of somebody who speaks the protocol by hand.
+type key struct {
+	t    *testing.T
+	c    *nodestest.Cluster
+	node string
+	host *simnet.Host
+}
+
+func steal(t *testing.T, c *nodestest.Cluster, node string) *key {
+	t.Helper()
+	return &key{t, c, node, c.Net().Host("holder of the key of "+node, simnet.AsNode(node))}
+}
+
+func (k *key) dial(to string) transport.Conn {
+	k.t.Helper()
+	conn, err := k.host.Dial(k.t.Context(), k.c.Address(to))
+	require.NoError(k.t, err)
+	return conn
+}
+
+// says opens a stream and returns the response to its Hello, or nil if the node closes the connection instead.
+func (k *key) says(conn transport.Conn, to string, purpose transport.Purpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
+	k.t.Helper()
+	ctx, cancel := context.WithTimeout(k.t.Context(), 10*time.Second)
+	defer cancel()
+	hello.Version, hello.Cluster, hello.Epoch, hello.FromNode, hello.ToNode = peers.Version, nodestest.Name, 1, k.node, to
+	welcome, err := peers.SayHello(ctx, conn, purpose, hello)
+	if err != nil {
+		return nil
+	}
+	return welcome
+}
+
+// claim is the introduction of a node that wants to be trusted: it names the newest log of all, and a configuration in
+// which nobody but it and the other node have a vote.
+func (k *key) claim(to string) *lockstepv1.Introduction {
+	disk := ""
+	for _, m := range k.c.Node(to).Members() {
+		if m.Node == to {
+			disk = m.Disk
+		}
+	}
+	return &lockstepv1.Introduction{
+		Disk: "the disk of " + k.node, ClusterId: k.c.Node(to).ClusterID(), Start: 1, Process: 77,
+		Term: math.MaxUint64 / 2, LastTerm: math.MaxUint64 / 2, LastIndex: math.MaxUint64 / 2, Epoch: 99,
+		Members: []*lockstepv1.DiskMember{
+			{Node: k.node, Address: "elsewhere:1", Disk: "the disk of " + k.node, Voter: true},
+			{Node: to, Address: k.c.Address(to), Disk: disk, Voter: true},
+		},
+		Memory: &lockstepv1.DiskMemory{Disk: disk, Start: 1 << 40, Process: 5, Term: math.MaxUint64 / 2, Index: math.MaxUint64 / 2},
+	}
+}
+
+// isPowerless checks that the holder of a key gets a response to its introduction, and nothing more.
+func (k *key) isPowerless(to string) {
+	k.t.Helper()
+	for _, voices := range []int{1, 3} { // it may also name itself several times
+		said := k.claim(to)
+		said.Members = slices.Concat(slices.Repeat(said.GetMembers()[:1], voices), said.GetMembers()[1:])
+		conn := k.dial(to)
+		response := k.says(conn, to, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: said})
+		require.Contains(k.t, response.GetProblem().GetDetail(), "does not know "+k.node)
+		sleep(k.c, time.Second)
+		require.Error(k.t, conn.Context().Err(), "the connection is closed")
+	}
+	for name, h := range map[string]struct {
+		purpose transport.Purpose
+		hello   *lockstepv1.Hello
+	}{
+		"relay": {
+			transport.PurposeOps, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: "operator", RelayedConnection: 1},
+		},
+		"Raft":           {transport.PurposeRaft, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER}},
+		"snapshot":       {transport.PurposeBulk, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER}},
+		"question":       {transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER}},
+		"client request": {transport.PurposeOps, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT}},
+	} {
+		for _, introduced := range []bool{false, true} {
+			conn := k.dial(to)
+			if introduced {
+				k.says(conn, to, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: k.claim(to)})
+			}
+			response := k.says(conn, to, h.purpose, h.hello)
+			require.True(k.t, response == nil || response.GetProblem() != nil, "%s, introduced %v: %v", name, introduced, response)
+		}
+	}
+}
+
+func TestKeyOfANodeThatIsNoMemberOpensNothing(t *testing.T) {
+	notes := new(nodestest.Notes)
+	inCluster(t, nodestest.Config{Audit: notes}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newGuest(t, c, "holder", c.Leader())
+		token := g.acquire("/held").GetToken()
+		term := c.Node(c.Leader()).Stats().Raft.Term
+		never := steal(t, c, "n9")
+		for _, to := range c.Names() {
+			never.isPowerless(to)
+			recorded := notes.Take(audit.ConnectionRejected)
+			require.Len(t, recorded, 1, "operators learn of it, but not from each attempt")
+			assert.Equal(t, "node/n9", recorded[0].Principal)
+			assert.Equal(t, "holder of the key of n9", recorded[0].Host)
+		}
+		holdsStill(t, g, "/held", token)
+		assert.Equal(t, term, c.Node(c.Leader()).Stats().Raft.Term)
+	})
+}
+
+// Whatever the holder of the key tries first, operators learn of it.
+func TestEveryUseOfTheKeyOfAStrangerIsRecorded(t *testing.T) {
+	notes := new(nodestest.Notes)
+	inCluster(t, nodestest.Config{Audit: notes}, func(t *testing.T, c *nodestest.Cluster) {
+		for node, kind := range map[string]lockstepv1.Hello_Kind{
+			"n7": lockstepv1.Hello_KIND_CLIENT, "n8": lockstepv1.Hello_KIND_RELAY, "n9": lockstepv1.Hello_KIND_PEER,
+		} {
+			k := steal(t, c, node)
+			for range 2 {
+				require.NotNil(t, k.says(k.dial(c.Leader()), c.Leader(), transport.PurposeOps, &lockstepv1.Hello{Kind: kind}).GetProblem())
+			}
+			recorded := notes.Take(audit.ConnectionRejected)
+			require.Len(t, recorded, 1, "%s", kind)
+			assert.Equal(t, "node/"+node, recorded[0].Principal)
+		}
+		member := steal(t, c, c.Followers()[0])
+		require.NotNil(t, member.says(member.dial(c.Leader()), c.Leader(), transport.PurposeOps,
+			&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT}).GetProblem())
+		assert.Empty(t, notes.Take(audit.ConnectionRejected))
+	})
+}
+
+// A removed node keeps its disk and its key, and its process goes on.
+func TestRemovedNodeIsNoNodeAnyMore(t *testing.T) {
+	inCluster(t, nodestest.Config{Nodes: 4}, func(t *testing.T, c *nodestest.Cluster) {
+		removed := c.Followers()[0]
+		leader := c.Leader()
+		g := newGuest(t, c, "holder", leader)
+		token := g.acquire("/held").GetToken()
+		relayed := nodestest.NewCaller(t, c.Connect(g.network, removed))
+		require.NotNil(t, relayed.Must(listLocks(nil, "/", "", 0)).GetLockList())
+
+		require.NoError(t, c.Node(leader).Remove(t.Context(), removed))
+		sleep(c, 100*time.Millisecond)
+		for _, name := range c.Names() {
+			if name != removed {
+				assert.Zero(t, c.Net().Connections(removed, name), name)
+			}
+		}
+		says := removed + " is not a member of cluster"
+		sleep(c, 2*time.Second)
+		require.ErrorContains(t, c.Node(removed).Ready(), says)
+		require.NotErrorIs(t, c.Node(removed).Ready(), nodes.ErrNoLeader, "the others may have one")
+		<-relayed.Done() // its watches would wait forever
+		_, watch := nodestest.OpenStream(t, c.Connect(g.network, removed), transport.PurposeWatch)
+		err := transport.ReadMessage(watch, new(lockstepv1.Welcome))
+		if err == nil {
+			_, err = watch.Read()
+		}
+		require.ErrorContains(t, err, says)
+		assert.Contains(t, c.Node(removed).Status().GetWaits(), says)
+		response := nodestest.NewCaller(t, c.Connect(g.network, removed)).Must(listLocks(nil, "/", "", 0))
+		assert.Contains(t, response.GetProblem().GetDetail(), says)
+
+		c.Crash(removed)
+		steal(t, c, removed).isPowerless(leader)
+		holdsStill(t, g, "/held", token)
+		c.Restart(removed)
+		sleep(c, 5*time.Second)
+		require.ErrorContains(t, c.Node(removed).Ready(), says, "after a restart, too")
+
+		require.NoError(t, c.Node(leader).Add(t.Context(), removed, c.Address(removed)))
+		awaitVote(c, removed)
+	})
+}
+
+// replaceAll lets new nodes take the places of others, one after the other. The others never return.
+func replaceAll(t *testing.T, c *nodestest.Cluster, places map[string]string) {
+	t.Helper()
+	for old, fresh := range places {
+		c.Prepare(nodestest.Extra{Host: fresh})
+		c.Restart(fresh)
+		c.Await(fresh+" takes the place of "+old, func() bool {
+			_ = c.Node(c.Leader()).ReplaceBy(t.Context(), old, fresh, c.Address(fresh))
+			return memberOf(c, old).Node == "" && memberOf(c, fresh).Voter && memberOf(c, fresh).Replaces == ""
+		})
+		c.Crash(old)
+	}
+}
+
+// All other members of a node are replaced while it is down. It does not know the new ones, and they are the only ones
+// that can tell it.
+func TestMemberThatWasDownFindsTheNewMembers(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newGuest(t, c, "holder", c.Leader())
+		away := c.Followers()[0]
+		c.Crash(away)
+		others := slices.DeleteFunc(c.Names(), func(name string) bool { return name == away })
+		replaceAll(t, c, map[string]string{others[0]: "n4", others[1]: "n5"})
+		g.move(c.Leader())
+		token := g.acquire("/held").GetToken()
+
+		c.Restart(away)
+		c.Await("it is back", func() bool { return c.Node(away).Ready() == nil && len(c.Node(away).Members()) == 3 })
+		c.Crash(c.Leader())
+		holdsStill(t, g, "/held", token)
+	})
+}
+
+// A node was removed while another one was down. Its key reaches that one first when it returns, and says whatever could
+// make it halt, abstain from elections, or follow a false leader.
+func TestRemovedKeyDoesNotMisleadANodeThatReturns(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		away, removed := c.Followers()[0], c.Followers()[1]
+		lie := steal(t, c, removed).claim(away)
+		c.Crash(away)
+		replaceAll(t, c, map[string]string{removed: "n4"})
+		thief := &key{t, c, removed, c.Net().Host("again the holder", simnet.AsNode(removed))}
+		c.Restart(away)
+		for range 400 {
+			if conn, err := thief.host.Dial(t.Context(), c.Address(away)); err == nil {
+				thief.says(conn, away, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: lie})
+				conn.Close("next")
+			}
+			sleep(c, 5*time.Millisecond)
+		}
+		c.Await("it is back", func() bool { return c.Node(away).Ready() == nil && len(c.Node(away).Members()) == 3 })
+		for _, name := range c.Followers() {
+			if name != away {
+				c.Crash(name) // so the others need its vote
+			}
+		}
+		g := newGuest(t, c, "holder", c.Leader())
+		g.acquire("/held")
+		assert.Less(t, c.Node(away).Stats().Raft.Term, uint64(100))
+	})
+}
+
+// Nobody else reaches a node, so it cannot know whether the members have changed.
+func TestStrangerDoesNotCaptureANodeThatIsCutOff(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		alone := c.Followers()[0]
+		c.Isolate(alone)
+		stranger := steal(t, c, "n9")
+		for _, wait := range []time.Duration{0, time.Minute} {
+			sleep(c, wait)
+			stranger.isPowerless(alone)
+		}
+		c.Crash(alone)
+		c.Restart(alone)
+		sleep(c, time.Second)
+		stranger.isPowerless(alone)
+		c.Net().HealAll()
+		c.Await("it follows the others again", func() bool { return c.Node(alone).Ready() == nil })
+	})
+}
+
+// A node was cut off from the leader, but not from the other follower, while the leader added a node and handed over to
+// it.
+func TestNodeFollowsALeaderThatItHasNeverHeardOf(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader, lags := c.Leader(), c.Followers()[0]
+		c.Prepare(nodestest.Extra{Host: "n4"})
+		c.Net().Partition(lags, leader)
+		c.Net().Partition(lags, "n4")
+		require.NoError(t, c.Node(leader).Add(t.Context(), "n4", c.Address("n4")))
+		c.Restart("n4")
+		awaitVote(c, "n4")
+		require.NoError(t, c.Node(leader).TransferLeadership(t.Context(), "n4"))
+		c.Await("n4 leads", func() bool { return c.Leading() == "n4" })
+		require.Len(t, c.Node(lags).Members(), 3)
+		c.Net().Heal(lags, "n4")
+		c.Await("it follows", func() bool { return c.Node(lags).Ready() == nil && len(c.Node(lags).Members()) == 4 })
+		require.Equal(t, "n4", c.Leading())
+	})
+}
+
+// Two of three nodes are left and need each other. Each has begun to remove another node, and no removal was committed.
+// A node that forgot the member that it had begun to remove would never elect a leader with it.
+func TestNodesThatDisagreeAboutMembersStillMeet(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		first := c.Leader()
+		second, third := c.Followers()[0], c.Followers()[1]
+		begin := func(on, gone string) {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			require.Error(t, c.Node(on).RemoveMember(ctx, gone))
+			require.Len(t, c.Node(on).Members(), 2)
+		}
+		c.Isolate(first)
+		begin(first, second)
+		c.Await("another node leads", func() bool { return c.Leading() == second || c.Leading() == third })
+		if c.Leading() == third {
+			require.NoError(t, c.Node(third).TransferLeadership(t.Context(), second))
+			c.Await("it leads", func() bool { return c.Leading() == second })
+		}
+		g := newGuest(t, c, "holder", second)
+		g.acquire("/held")
+		c.Isolate(second)
+		begin(second, third)
+		for _, name := range []string{third, first, second} {
+			c.Crash(name)
+		}
+		c.Net().HealAll()
+		c.Restart(first)
+		c.Restart(second)
+		c.Await("they elect a leader", func() bool { return c.Leading() == second })
+	})
+}

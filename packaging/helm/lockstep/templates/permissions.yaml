@@ -1,0 +1,55 @@
+{{- if and (or .Values.permissions.rules .Values.passwords) (not .Values.stopped) }}
+{{- $suffix := printf "-permissions-%s" (include "lockstep.run" .) }}
+{{- if .Values.permissions.rules }}
+{{- $rules := .Values.permissions.rules }}
+{{- range .Values.operators }}
+{{- $rules = append $rules (dict "principal" . "path" "/" "permissions" "admin") }}
+{{- end }}
+# Its name changes with the Job's, so that no Job reads a cached list of another revision.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "lockstep.metadata" (list . $suffix) | nindent 2 }}
+data:
+  permissions.yaml: |
+    {{- dict "rules" (uniq $rules) "quotas" .Values.permissions.quotas | toYaml | nindent 4 }}
+---
+{{- end }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "lockstep.metadata" (list . $suffix) | nindent 2 }}
+spec:
+  template:
+    metadata:
+      {{- include "lockstep.toolMetadata" (list . "permissions") | nindent 6 }}
+    spec:
+      {{- include "lockstep.pod" . | nindent 6 }}
+      restartPolicy: Never
+      # These run in order. The rules come first, because without them a password opens every lock.
+      initContainers:
+        {{- if .Values.permissions.rules }}
+        - name: rules
+          {{- include "lockstep.operatorContainer" . | nindent 10 }}
+          args: [acl, load, /etc/lockstep/permissions.yaml, --keep-revocations, --yes, --timeout=2m]
+        {{- end }}
+        {{- range $i, $password := .Values.passwords }}
+        - name: password-{{ $i }}
+          {{- include "lockstep.operatorContainer" $ | nindent 10 }}
+          args: [passwords, issue, {{ quote $password.principal }}, --file=/etc/lockstep/password-{{ $i }}, --timeout=2m]
+        {{- end }}
+      containers:
+        - name: result
+          {{- include "lockstep.operatorContainer" . | nindent 10 }}
+          args: [acl]
+      volumes:
+        - {{ include "lockstep.operatorVolume" . | indent 10 | trim }}
+              {{- if .Values.permissions.rules }}
+              - configMap: {name: {{ include "lockstep.name" . }}{{ $suffix }}}
+              {{- end }}
+              {{- range $i, $password := .Values.passwords }}
+              - secret:
+                  name: {{ quote $password.secret }}
+                  items: [{key: {{ quote $password.key }}, path: password-{{ $i }}}]
+              {{- end }}
+{{- end }}

@@ -1,0 +1,114 @@
+package checker
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"lockstep/chaos/plan"
+	"lockstep/linearizability/history"
+	"lockstep/sim/host"
+	"lockstep/sim/runner"
+)
+
+// Machine runs the simulated world, as host.Host and host.Native do.
+type Machine interface {
+	Run(ctx context.Context, r host.Run) (host.Outcome, error)
+}
+
+var (
+	_ Machine = (*host.Host)(nil)
+	_ Machine = host.Native{}
+)
+
+// Simulate plays a plan in a guest and judges it. An error means that the plan could not be played at
+// all, or that ctx ended.
+func Simulate(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Result, error) {
+	began := time.Now() //nolint:forbidigo // how long a run takes is measured on the real clock
+	playing := ctx
+	if opts.Timeout > 0 {
+		var cancel context.CancelFunc
+		playing, cancel = context.WithTimeout(ctx, opts.Timeout)
+		defer cancel()
+	}
+	var printed, logged bytes.Buffer
+	stderr := io.MultiWriter(&logged, cmp.Or(opts.Log, io.Discard))
+	args := []string{"-mutants=" + strings.Join(opts.Mutants, ","), "-disable-oracles=" + strings.Join(opts.Disabled, ",")}
+	outcome, err := m.Run(playing, host.Run{
+		Seed: p.Seed, Args: args, Stdin: strings.NewReader(p.String()), Stdout: &printed, Stderr: stderr,
+	})
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	text, report := splitOutput(printed.Bytes())
+	if _, err := cmp.Or(opts.History, io.Discard).Write(text); err != nil {
+		return nil, fmt.Errorf("judge: write the history: %w", err)
+	}
+	log, known, broken := read(text, report)
+	stopped := errors.Is(err, host.ErrStopped)
+	switch {
+	case stopped:
+		known.Broken = fmt.Sprintf("the run took longer than %v", opts.Timeout)
+	case err != nil:
+		known.Broken = fmt.Sprintf("%v: %s", err, crashMessage(logged.String()))
+	case broken != nil:
+		known.Broken = broken.Error()
+	}
+	judged := make(chan *Result, 1)
+	go func() { judged <- Check(log, p, known, opts) }()
+	select {
+	case j := <-judged:
+		j.Digest, j.Stopped = outcome.Digest, stopped
+		j.Wall = time.Since(began) //nolint:forbidigo // as above
+		return j, nil
+	case <-ctx.Done():
+		// An oracle may search for minutes and cannot be stopped, so Play does not wait for it.
+		return nil, context.Cause(ctx)
+	}
+}
+
+// splitOutput splits a guest's output into the history and the line with its report.
+func splitOutput(printed []byte) (text, report []byte) {
+	end := bytes.LastIndex(printed, []byte("\n"+runner.ResultWord+" "))
+	if end < 0 {
+		end = bytes.LastIndexByte(printed, '\n')
+	}
+	return printed[:end+1], printed[end+1:]
+}
+
+// read parses a guest's output. It returns the readable part of the history even if there is an
+// error.
+func read(text, report []byte) (*history.Log, runner.RunResult, error) {
+	var known runner.RunResult
+	log, err := history.ReadAll(bytes.NewReader(text))
+	if err != nil {
+		return log, known, fmt.Errorf("the history cannot be read: %w", err)
+	}
+	body, found := bytes.CutPrefix(report, []byte(runner.ResultWord+" "))
+	if !found {
+		return log, known, errors.New("the guest ended without a result")
+	}
+	if err := json.Unmarshal(body, &known); err != nil {
+		return log, known, fmt.Errorf("the guest's result cannot be read: %w", err)
+	}
+	return log, known, nil
+}
+
+// crashMessage returns the lines of a log that explain why a program ended: everything from its panic
+// on, or the last lines if there is no panic.
+func crashMessage(log string) string {
+	const limit = 40
+	lines := strings.Split(strings.TrimSuffix(log, "\n"), "\n")
+	for i, line := range lines {
+		if strings.HasPrefix(line, "panic:") || strings.HasPrefix(line, "fatal error:") {
+			return strings.Join(lines[i:min(len(lines), i+limit)], "\n")
+		}
+	}
+	return strings.Join(lines[max(0, len(lines)-limit):], "\n")
+}

@@ -1,0 +1,92 @@
+package overlay
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lockstep/chaos/limits"
+)
+
+// WeaveLimits extends an overlay so that functions read a variable of package tunable in place of each constant of package limits.
+// The constants stay, for declarations and tests. It writes its files to out, and returns an error if no function uses one of them.
+// It also lets the simulator track some objects.
+func (o Overlay) WeaveLimits(root, out string) error {
+	write := func(file string, text []byte) error {
+		at := filepath.Join(out, "bounds-"+strings.ReplaceAll(file, "/", "-")+".txt")
+		o.Replace[filepath.Join(root, file)] = at
+		return os.WriteFile(at, text, 0o644)
+	}
+	for _, b := range limits.All {
+		if b.Configured {
+			continue
+		}
+		if err := weaveLimit(o, root, b, write); err != nil {
+			return fmt.Errorf("the bound %s: %w", b, err)
+		}
+	}
+	return weaveTracking(o, root, write)
+}
+
+func weaveLimit(o Overlay, root string, b limits.Limit, write func(file string, text []byte) error) error {
+	files, _ := filepath.Glob(filepath.Join(root, b.Package, "*.go")) // the pattern is valid
+	used := false
+	for _, file := range files {
+		name := filepath.Base(file)
+		if strings.HasSuffix(name, "_test.go") || b.Files != "" && !slices.Contains(strings.Fields(b.Files), name) {
+			continue
+		}
+		source, err := os.ReadFile(cmp.Or(o.Replace[file], file))
+		if err != nil {
+			return err
+		}
+		offsets := uses(source, b.Name)
+		if len(offsets) == 0 {
+			continue
+		}
+		used = true
+		for _, at := range slices.Backward(offsets) {
+			source = slices.Replace(source, at, at+len(b.Name), fmt.Appendf(nil, "%s(*tunable_%s)", cmp.Or(b.Type, "int"), b.Name)...)
+		}
+		if err := write(path.Join(b.Package, name), source); err != nil {
+			return err
+		}
+	}
+	if !used {
+		return fmt.Errorf("no function of %s uses it; adapt chaos/limits to the code", b.Package)
+	}
+	const declaration = "package %s\n\nimport \"lockstep/sim/tunable\"\n\nvar tunable_%s = tunable.New(%q, %[2]s)\n"
+	return write(path.Join(b.Package, "tunable_"+b.Name+".go"), fmt.Appendf(nil, declaration, path.Base(b.Package), b.Name, b))
+}
+
+// uses returns the ascending offsets at which the functions of a file use a name where it need not be constant.
+func uses(source []byte, name string) (offsets []int) {
+	if !bytes.Contains(source, []byte(name)) {
+		return nil
+	}
+	parsed, _ := parser.ParseFile(token.NewFileSet(), "", source, parser.SkipObjectResolution) // the compiler reports errors
+	for _, d := range parsed.Decls {
+		ast.Inspect(d, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.GenDecl:
+				return n != d && n.Tok == token.VAR
+			case *ast.ArrayType:
+				return false
+			case *ast.Ident:
+				if at := int(n.Pos() - parsed.FileStart); n.Name == name && source[at-1] != '.' {
+					offsets = append(offsets, at)
+				}
+			}
+			return true
+		})
+	}
+	return offsets
+}

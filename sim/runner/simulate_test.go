@@ -1,0 +1,49 @@
+package runner
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/chaos/nemesis"
+)
+
+// worldOf is a world whose Run is the function.
+type worldOf func(ctx context.Context) (nemesis.Outcome, error)
+
+func (f worldOf) Run(ctx context.Context) (nemesis.Outcome, error) { return f(ctx) }
+
+// play ends a world in which the player waits forever while other goroutines continue.
+func TestRunThatNeverEndsIsEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		over := make(chan struct{})
+		defer close(over)
+		began := time.Now() //nolint:forbidigo // the bubble's
+		var log bytes.Buffer
+		r := simulate(worldOf(func(context.Context) (nemesis.Outcome, error) {
+			<-over
+			return nemesis.Outcome{}, nil
+		}), 7*time.Minute, &log)
+		assert.Contains(t, r.Broken, "the run did not finish: still running after 7m0s of virtual time")
+		assert.Equal(t, 7*time.Minute, time.Since(began)) //nolint:forbidigo // the bubble's
+		assert.Contains(t, log.String(), "TestRunThatNeverEndsIsEnded", "the stacks show who waits")
+	})
+}
+
+func TestRunThatEndsSaysHow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		r := simulate(worldOf(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{Entries: 7}, nil }), time.Minute, &log)
+		assert.Equal(t, uint64(7), r.World.Entries)
+		assert.Empty(t, r.Broken)
+		r = simulate(worldOf(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{}, errors.New("no leader") }),
+			time.Minute, &log)
+		assert.Equal(t, "no leader", r.Broken)
+		assert.Empty(t, log.String())
+	})
+}

@@ -1,0 +1,201 @@
+package certs
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"math/big"
+	"net"
+	"slices"
+	"time"
+)
+
+// serialBits is large enough to make random serial numbers unique.
+const serialBits = 127
+
+// backdate is how long before its creation a certificate becomes valid, for machines whose clocks
+// are behind.
+const backdate = 5 * time.Minute
+
+// CA is a certificate authority of a cluster. Anyone who has its key can act as any node and
+// any client of the cluster.
+type CA struct {
+	cert *x509.Certificate
+	key  crypto.Signer
+	// bundle has all CAs that the cluster trusts, this one included.
+	bundle []*x509.Certificate
+}
+
+// Pair is a PEM encoded certificate and its private key.
+type Pair struct {
+	Cert, Key []byte
+	// File and KeyFile are the names of the files, and CAFile names the CA bundle. They are
+	// for error messages and may be empty.
+	File, KeyFile, CAFile string
+}
+
+// Validity is the period in which a certificate is valid.
+type Validity struct {
+	// Now is the wall time at which the certificate is created.
+	Now time.Time
+	// For is how long the certificate is valid after Now. It must be positive.
+	For time.Duration
+}
+
+// NewCA creates a CA for the named cluster.
+func NewCA(cluster string, validity Validity) (*CA, error) {
+	if err := checkName("cluster", cluster); err != nil {
+		return nil, err
+	}
+	key, err := newKey()
+	if err != nil {
+		return nil, err
+	}
+	template, err := newTemplate(cluster+caSuffix, validity)
+	if err != nil {
+		return nil, err
+	}
+	template.Subject.Organization = []string{cluster}
+	template.IsCA = true
+	template.BasicConstraintsValid = true
+	template.MaxPathLenZero = true
+	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		return nil, fmt.Errorf("certs: generate CA: %w", err)
+	}
+	cert, err := x509.ParseCertificate(der)
+	if err != nil {
+		return nil, fmt.Errorf("certs: generate CA: %w", err)
+	}
+	return &CA{cert: cert, key: key, bundle: []*x509.Certificate{cert}}, nil
+}
+
+// LoadCA decodes a CA that CA.Pair encoded. The pair's certificate may be a bundle
+// of all CAs that the cluster trusts. LoadCA returns the one to which the key belongs.
+func LoadCA(pair Pair) (*CA, error) {
+	bundle, err := ParseBundle(pair.Cert)
+	if err != nil {
+		return nil, err
+	}
+	key, err := parseKey(pair.Key)
+	if err != nil {
+		return nil, err
+	}
+	for _, cert := range bundle {
+		if belongs(key, cert) {
+			return &CA{cert: cert, key: key, bundle: bundle}, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: the CA's key does not match any of its certificates", ErrKey)
+}
+
+// Certificate returns the CA's certificate.
+func (a *CA) Certificate() *x509.Certificate { return a.cert }
+
+// Bundle returns the certificates of all CAs that the cluster trusts. Every process needs them.
+func (a *CA) Bundle() []*x509.Certificate { return a.bundle }
+
+// Cluster returns the name of the cluster that the CA was created for.
+func (a *CA) Cluster() (string, error) {
+	if len(a.cert.Subject.Organization) == 0 {
+		return "", fmt.Errorf("%w: the CA's certificate has no cluster name", ErrName)
+	}
+	return a.cert.Subject.Organization[0], nil
+}
+
+// Pair encodes the CA's own certificate and its key. Only those who issue certificates need the key.
+func (a *CA) Pair() (Pair, error) { return encode(a.cert.Raw, a.key) }
+
+// IssueNode creates the certificate of a node. hosts are the DNS names and IP addresses under which
+// tools may reach the node. It may be empty.
+func (a *CA) IssueNode(id string, hosts []string, validity Validity) (Pair, error) {
+	if err := checkName("node id", id); err != nil {
+		return Pair{}, err
+	}
+	template, err := newTemplate(nodePrefix+id, validity)
+	if err != nil {
+		return Pair{}, err
+	}
+	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+	template.DNSNames = []string{NodeServerName}
+	for _, host := range hosts {
+		switch ip := net.ParseIP(host); {
+		case ip == nil && !slices.Contains(template.DNSNames, host):
+			template.DNSNames = append(template.DNSNames, host)
+		case ip != nil && !slices.ContainsFunc(template.IPAddresses, ip.Equal):
+			template.IPAddresses = append(template.IPAddresses, ip)
+		}
+	}
+	return a.issue(template)
+}
+
+// IssueClient creates the certificate of a client that acts as principal.
+func (a *CA) IssueClient(principal string, validity Validity) (Pair, error) {
+	if err := CheckPrincipal(principal); err != nil {
+		return Pair{}, err
+	}
+	template, err := newTemplate(principal, validity)
+	if err != nil {
+		return Pair{}, err
+	}
+	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	return a.issue(template)
+}
+
+func (a *CA) issue(template *x509.Certificate) (Pair, error) {
+	template.Subject.Organization = a.cert.Subject.Organization
+	template.KeyUsage = x509.KeyUsageDigitalSignature
+	if template.NotAfter.After(a.cert.NotAfter) {
+		template.NotAfter = a.cert.NotAfter
+	}
+	key, err := newKey()
+	if err != nil {
+		return Pair{}, err
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, key.Public(), a.key)
+	if err != nil {
+		return Pair{}, fmt.Errorf("certs: issue for %q: %w", template.Subject.CommonName, err)
+	}
+	return encode(der, key)
+}
+
+func newKey() (crypto.Signer, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, fmt.Errorf("certs: generate key: %w", err)
+	}
+	return key, nil
+}
+
+func newTemplate(commonName string, validity Validity) (*x509.Certificate, error) {
+	if validity.For <= 0 || validity.Now.IsZero() {
+		return nil, fmt.Errorf("certs: invalid validity: %v from %v", validity.For, validity.Now)
+	}
+	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits))
+	if err != nil {
+		return nil, fmt.Errorf("certs: generate serial number: %w", err)
+	}
+	return &x509.Certificate{
+		SerialNumber: serial,
+		Subject:      pkix.Name{CommonName: commonName},
+		NotBefore:    validity.Now.Add(-backdate),
+		NotAfter:     validity.Now.Add(validity.For),
+	}, nil
+}
+
+func encode(der []byte, key crypto.Signer) (Pair, error) {
+	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return Pair{}, fmt.Errorf("certs: encode key: %w", err)
+	}
+	return Pair{
+		Cert: pem.EncodeToMemory(&pem.Block{Type: certBlock, Bytes: der}),
+		Key:  pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: keyDER}),
+	}, nil
+}

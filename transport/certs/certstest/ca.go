@@ -1,0 +1,64 @@
+// Package certstest issues credentials for tests.
+package certstest
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/transport/certs"
+)
+
+// CA issues certificates that are valid for an hour.
+type CA struct {
+	*certs.CA
+	// Bundle has the CAs that its credentials trust.
+	Bundle []byte
+}
+
+// New returns a CA whose credentials trust only itself.
+func New(tb testing.TB) CA {
+	tb.Helper()
+	a, err := certs.NewCA("test", For(time.Hour))
+	require.NoError(tb, err)
+	pair, err := a.Pair()
+	require.NoError(tb, err)
+	return CA{a, pair.Cert}
+}
+
+// For returns a validity that begins now.
+func For(d time.Duration) certs.Validity {
+	return certs.Validity{Now: clockwork.NewRealClock().Now(), For: d}
+}
+
+// Trusting returns the same CA, whose credentials also trust another one.
+func (a CA) Trusting(other CA) CA {
+	return CA{a.CA, slices.Concat(a.Bundle, other.Bundle)}
+}
+
+// Node returns new credentials of a node.
+func (a CA) Node(tb testing.TB, id string) *certs.Credentials {
+	tb.Helper()
+	pair, err := a.IssueNode(id, nil, For(time.Hour))
+	require.NoError(tb, err)
+	return a.Load(tb, pair)
+}
+
+// Client returns new credentials of a client.
+func (a CA) Client(tb testing.TB, principal string) *certs.Credentials {
+	tb.Helper()
+	pair, err := a.IssueClient(principal, For(time.Hour))
+	require.NoError(tb, err)
+	return a.Load(tb, pair)
+}
+
+// Load returns the credentials of a pair.
+func (a CA) Load(tb testing.TB, pair certs.Pair) *certs.Credentials {
+	tb.Helper()
+	credentials, err := certs.Load(a.Bundle, pair, clockwork.NewRealClock().Now)
+	require.NoError(tb, err)
+	return credentials
+}
