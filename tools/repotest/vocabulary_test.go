@@ -68,7 +68,7 @@ func TestWordsAreTheFieldsOwn(t *testing.T) {
 		}
 		if entry.IsDir() {
 			if name := entry.Name(); name != "." && strings.HasPrefix(name, ".") ||
-				strings.Contains(" node_modules tools data bin fuzz ", " "+name+" ") {
+				strings.Contains(" node_modules data bin fuzz ", " "+name+" ") {
 				return filepath.SkipDir
 			}
 			return nil
