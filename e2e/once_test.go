@@ -57,7 +57,7 @@ func TestOnceRejects(t *testing.T) {
 	_, err := c.Client(t).Acquire(t.Context(), "/job") // an overrun
 	require.NoError(t, err)
 	exits(t, c, 0, "", "lock", "/job", "--once", "1", "--retry", "--", "false")
-	exits(t, c, 75, "has not run", "lock", "/job", "--once-per", "*/6 * * * * *", "--time-zone", "UTC", "--", "true")
+	exits(t, c, 75, "has not started", "lock", "/job", "--once-per", "*/6 * * * * *", "--time-zone", "UTC", "--", "true")
 
 	exits(t, c, 0, "", "set", "/config", "100")
 	exits(t, c, 65, "not a record of run IDs", "lock", "/config", "--once", "1", "--", "true")

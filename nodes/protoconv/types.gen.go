@@ -1301,8 +1301,8 @@ func toDrained(in *engine.Drained) (out *lockstepv1.Drained) {
 	return out
 }
 
-// answer returns nil for a result that has no message.
-func answer(r engine.Result) *lockstepv1.NodeFrame {
+// response returns nil for a result that has no message.
+func response(r engine.Result) *lockstepv1.NodeFrame {
 	switch r := r.(type) {
 	case *engine.Keys:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Keys{Keys: toKeys(r)}}

@@ -218,8 +218,8 @@ func (p *goPackage) frames(engine *goPackage) {
 		responses.line("return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_%[1]s{%[1]s: %[2]s(r)}}", field,
 			p.copierOf(result, message).name)
 	})
-	p.text.line("// answer returns nil for a result that has no message.")
-	p.text.line("func answer(r engine.Result) *lockstepv1.NodeFrame {\nswitch r := r.(type) {\n%s}\nreturn nil\n}\n", &responses)
+	p.text.line("// response returns nil for a result that has no message.")
+	p.text.line("func response(r engine.Result) *lockstepv1.NodeFrame {\nswitch r := r.(type) {\n%s}\nreturn nil\n}\n", &responses)
 }
 
 // eachBody calls visit for the bodies of a frame that stand for a struct of the engine with a directive. A message stands

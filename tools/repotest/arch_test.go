@@ -140,9 +140,6 @@ var rules = []rule{
 	{"cmd/internal/render", []string{
 		"api/...", "client/...", "cmd/internal/...", "engine", "internal/...", "nodes/backup",
 	}, "it prints, and runs no command"},
-	{"cmd/lockstepd/internal/adminserver", []string{
-		"api/...", "cmd/lockstepd/internal/...", "internal/ratelimit", "nodes", "transport/...",
-	}, "health checks acquire no locks"},
 	{"cmd/lockstepd/internal/livenodes", []string{
 		"api/...", "cmd/internal/version", "nodes/peers", "transport/...",
 	}, "it only asks which nodes still run"},
