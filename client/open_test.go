@@ -92,8 +92,10 @@ func nodeAndCA(t *testing.T) (dataDir string, ca *certs.CA) {
 // isolated keeps a test from finding the developer's own cluster.
 func isolated(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
-		clientconfig.EnvData, clientconfig.EnvCluster} {
+	for _, name := range []string{
+		clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
+		clientconfig.EnvData, clientconfig.EnvCluster,
+	} {
 		t.Setenv(name, "")
 	}
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)

@@ -129,8 +129,10 @@ func TestATickInTheJobsTransactionCountsOnce(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "fees.sql")
 	require.NoError(t, os.WriteFile(file, []byte(blocksOfUse(t, "Scheduled jobs", "sql")[0]), 0o600))
 	run := func(then string) []string {
-		return append([]string{"lock", "/fees", "--once", "1", "--retry", "--", "sh", "-c",
-			`"$@" -v run_id="$LOCKSTEP_RUN_ID" -f "$0"` + then, file},
+		return append([]string{
+			"lock", "/fees", "--once", "1", "--retry", "--", "sh", "-c",
+			`"$@" -v run_id="$LOCKSTEP_RUN_ID" -f "$0"` + then, file,
+		},
 			db.shell...)
 	}
 	exits(t, c, 128+int(syscall.SIGKILL), "UPDATE 1", run("; kill -9 $$")...)

@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/e2e/harness"
 	"lockstep/client/admin"
+	"lockstep/e2e/harness"
 	"lockstep/internal/testenv"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/nodestest"

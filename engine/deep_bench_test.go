@@ -29,8 +29,10 @@ func BenchmarkDeepest(b *testing.B) {
 		b.Helper()
 		d := newDesk(b, 2, SetRules{Scheme: Detect})
 		d.do(&SetACL{Request: d.header(0), AllowLockout: true, List: authz.List{
-			Rules: []authz.Rule{{Principal: "o", Path: "/", Permissions: authz.Admin},
-				{Principal: "bench", Path: "/eve", Permissions: authz.Acquire}},
+			Rules: []authz.Rule{
+				{Principal: "o", Path: "/", Permissions: authz.Admin},
+				{Principal: "bench", Path: "/eve", Permissions: authz.Acquire},
+			},
 			Quotas: []authz.Quota{{Namespace: "/eve", Locks: 1 << 20}},
 		}})
 		return d

@@ -103,8 +103,10 @@ func rejectedOrSound(t *testing.T, whole *Engine, commands func(*Engine) []Comma
 // Anybody can make such a receipt, and no node could start from a snapshot in which it is miscounted.
 func TestLongestReceiptIsRestored(t *testing.T) {
 	tr := newTrial(t, nil)
-	tr.fine(tr.do(&SetACL{Request: tr.request(1),
-		List: authz.List{Rules: []authz.Rule{{Principal: "p", Path: "/", Permissions: authz.Admin}}}}))
+	tr.fine(tr.do(&SetACL{
+		Request: tr.request(1),
+		List:    authz.List{Rules: []authz.Rule{{Principal: "p", Path: "/", Permissions: authz.Admin}}},
+	}))
 	c := leaseOf(0, "/"+strings.Repeat("x", lockpath.MaxBytes-1))
 	c.Principal = "stranger"
 	require.Equal(t, ReasonForbidden, tr.do(c).(*Rejected).Reason)

@@ -57,18 +57,18 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 		"gone":           {nil, []Command{&ExpireSession{Term: 1, Session: 1}}},
 	}
 	commands := map[string]Command{
-		"open":     openOf(1),
-		"end":      &EndSession{header(20)},
-		"unresponsive":   &Unresponsive{Term: 1, Session: 1, Observed: time.Second},
-		"alive":    &Alive{Term: 1, Session: 1},
-		"expire":   &ExpireSession{Term: 1, Session: 1},
-		"acquire":  &Acquire{Request: header(20), Owner: 3, Path: "/c", Mode: Shared},
-		"release":  &Release{Request: header(20), Owner: 1, Path: "/a", Token: 1},
-		"set":      &SetValue{Request: header(20), Path: "/a", Token: 1, Data: "v"},
-		"cancel":   &Cancel{Request: header(20), Target: 2},
-		"revoke":   &Revoke{Request: header(20), Path: "/b", Token: 2},
-		"seen":     &RevocationSeen{header(20), 1},
-		"old term": &ExpireSession{Term: 2, Session: 1},
+		"open":         openOf(1),
+		"end":          &EndSession{header(20)},
+		"unresponsive": &Unresponsive{Term: 1, Session: 1, Observed: time.Second},
+		"alive":        &Alive{Term: 1, Session: 1},
+		"expire":       &ExpireSession{Term: 1, Session: 1},
+		"acquire":      &Acquire{Request: header(20), Owner: 3, Path: "/c", Mode: Shared},
+		"release":      &Release{Request: header(20), Owner: 1, Path: "/a", Token: 1},
+		"set":          &SetValue{Request: header(20), Path: "/a", Token: 1, Data: "v"},
+		"cancel":       &Cancel{Request: header(20), Target: 2},
+		"revoke":       &Revoke{Request: header(20), Path: "/b", Token: 2},
+		"seen":         &RevocationSeen{header(20), 1},
+		"old term":     &ExpireSession{Term: 2, Session: 1},
 	}
 	all := func(response string) map[string]string {
 		row := map[string]string{}

@@ -24,8 +24,10 @@ import (
 // valid for the given time. No variable names a cluster.
 func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 	t.Helper()
-	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
-		clientconfig.EnvData, clientconfig.EnvCluster} {
+	for _, name := range []string{
+		clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
+		clientconfig.EnvData, clientconfig.EnvCluster,
+	} {
 		t.Setenv(name, "")
 	}
 	home := t.TempDir()

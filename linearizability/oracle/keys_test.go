@@ -69,8 +69,10 @@ func TestOraclesKnowKeys(t *testing.T) {
 	a.tickAfter(time.Second)
 	b.returned(take, rejected("ErrHeld"))
 	a.returned(remove, rejected("ErrNotHeld"))
-	for _, o := range []oracle.Oracle{oracle.Witness, oracle.Validity, oracle.Fence, oracle.Time, oracle.Permissions,
-		oracle.Porcupine{}.Oracle()} {
+	for _, o := range []oracle.Oracle{
+		oracle.Witness, oracle.Validity, oracle.Fence, oracle.Time, oracle.Permissions,
+		oracle.Porcupine{}.Oracle(),
+	} {
 		a.keeps(o)
 	}
 }

@@ -18,8 +18,10 @@ var Permissions = Oracle{
 
 // checkPermissions checks each answer, each watch and each entry.
 func checkPermissions(log *history.Log) Assessment {
-	r := permissions{aclHistory: newACLHistory(log), owners: map[uint64]string{}, commands: map[callName]history.Command{},
-		done: map[string]bool{}}
+	r := permissions{
+		aclHistory: newACLHistory(log), owners: map[uint64]string{}, commands: map[callName]history.Command{},
+		done: map[string]bool{},
+	}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Request:

@@ -7,8 +7,10 @@ import (
 )
 
 // rare lists the actions that few records have, and that matter long afterwards.
-var rare = []Action{Revoking, Revoked, Broken, PolicySet, PermissionsSet, RoutesSet, MembersChanged, BackupSent, Rejected,
-	ConnectionRejected}
+var rare = []Action{
+	Revoking, Revoked, Broken, PolicySet, PermissionsSet, RoutesSet, MembersChanged, BackupSent, Rejected,
+	ConnectionRejected,
+}
 
 // Use stands for all actions that are not rare.
 const Use Action = "use"

@@ -51,8 +51,10 @@ var table = map[protoreflect.Name]*row{
 	"explain":        {who: readsLock, path: "path", consistency: asRequested, cost: large, response: explain},
 	"list_sessions":  {who: anybody, consistency: asRequested, cost: large, response: listSessions, check: checkListSessions},
 	"list_deadlocks": {who: anybody, consistency: asRequested, cost: large, response: listDeadlocks},
-	"list_history": {who: readsHistory, path: "prefix", consistency: permissionsKnown, cost: bySearchTime, response: listHistory,
-		check: checkHistory},
+	"list_history": {
+		who: readsHistory, path: "prefix", consistency: permissionsKnown, cost: bySearchTime, response: listHistory,
+		check: checkHistory,
+	},
 
 	// The cluster.
 	"get_status":    {who: anybody, consistency: quorumProbed, cost: large, response: status},

@@ -39,7 +39,9 @@ func TestNoFindingNoSummary(t *testing.T) {
 }
 
 func TestSummaryOfACrashWithoutHistory(t *testing.T) {
-	j := &checker.Result{Verdict: checker.Crash, History: new(history.Log),
-		Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh"}}}
+	j := &checker.Result{
+		Verdict: checker.Crash, History: new(history.Log),
+		Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh"}},
+	}
 	require.Empty(t, Summary(j))
 }

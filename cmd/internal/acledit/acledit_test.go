@@ -85,8 +85,10 @@ func TestRejectionsOfTheClusterArePredicted(t *testing.T) {
 		want          string
 		final         bool
 	}{
-		"more rules": {before: list, after: Allow(list, admin.AccessRule{Principal: "c", Path: "/c", Permissions: admin.PermissionRead}),
-			author: "ops"},
+		"more rules": {
+			before: list, after: Allow(list, admin.AccessRule{Principal: "c", Path: "/c", Permissions: admin.PermissionRead}),
+			author: "ops",
+		},
 		"nobody governs": {
 			before: list, after: admin.ACL{Rules: list.Rules[1:]}, author: "ops", want: "nobody could change permissions", final: true,
 		},

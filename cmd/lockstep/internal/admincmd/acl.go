@@ -35,8 +35,10 @@ var (
 		Hint: "to keep them revoked, add them to the file, as lockstep acl -o yaml prints them; otherwise add --yes",
 	}
 	// errFirstRule is returned for a first rule that would leave the cluster without an operator.
-	errFirstRule error = &cli.Error{Text: "this would be the first rule, and would leave nobody able to change permissions",
-		Code: cli.ExitUsage}
+	errFirstRule error = &cli.Error{
+		Text: "this would be the first rule, and would leave nobody able to change permissions",
+		Code: cli.ExitUsage,
+	}
 )
 
 const permissionsHelp = `

@@ -50,8 +50,10 @@ func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
 	if all, err := clientconfig.LoadClusters(conn.Target); err == nil { // otherwise Find reports the error, if it needs the files
 		for _, c := range all.All {
 			certificate, _ := cli.CheckCertificate(
-				&clientconfig.Found{CA: clientconfig.Value{Value: c.CA}, Cert: clientconfig.Value{Value: c.Cert},
-					Key: clientconfig.Value{Value: c.Key}}, now)
+				&clientconfig.Found{
+					CA: clientconfig.Value{Value: c.CA}, Cert: clientconfig.Value{Value: c.Cert},
+					Key: clientconfig.Value{Value: c.Key},
+				}, now)
 			config.Clusters = append(config.Clusters, render.ConfiguredCluster{
 				Name: c.Name, Default: c.Name == all.Default || len(all.All) == 1,
 				Endpoints: c.Endpoints, Certificate: certificate, From: c.At.String(),

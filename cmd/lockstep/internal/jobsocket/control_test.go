@@ -159,8 +159,10 @@ func FuzzRequest(f *testing.F) {
 			return
 		}
 		a.Above = nil
-		require.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: g.held.Token, Floor: 2,
-			Mode: g.held.Mode.String()}}, a)
+		require.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{
+			Path: "/a", Token: g.held.Token, Floor: 2,
+			Mode: g.held.Mode.String(),
+		}}, a)
 	})
 }
 

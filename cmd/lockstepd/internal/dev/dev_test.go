@@ -121,8 +121,10 @@ func (w *world) end(t *testing.T) error {
 // The suggested commands reach this cluster, even if a configuration file names another one.
 func TestBannerLeadsToThisCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
-		clientconfig.EnvData, clientconfig.EnvCluster} {
+	for _, name := range []string{
+		clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
+		clientconfig.EnvData, clientconfig.EnvCluster,
+	} {
 		t.Setenv(name, "")
 	}
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)
