@@ -8,7 +8,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // handler receives the response to a call. The link calls it without holding a lock, from goroutines
@@ -202,7 +202,7 @@ func (l *link) dispatch(c *call, n *conn, f *lockstepv1.NodeFrame) {
 	case actionRetry, actionRebind:
 		l.again(c, p, err, false /* uncertain */)
 	case actionRetryUncertain:
-		probe.Reached(probe.ClientOutcomeUnknown)
+		testprobe.Reached(testprobe.ClientOutcomeUnknown)
 		l.again(c, p, err, true /* uncertain */)
 	case actionFail:
 		if l.settle(c) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/transport"
 )
 
@@ -220,7 +220,7 @@ func (l *link) search(n *conn, g searchGoal) {
 	}
 	l.mu.Lock()
 	if better != nil && g.answeredLocked(n) {
-		probe.Reached(probe.ClientNodeWasOnlySlow)
+		testprobe.Reached(testprobe.ClientNodeWasOnlySlow)
 		n.detector.roundTrip = max(n.detector.roundTrip, pingTimeout)
 		defer better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		better = nil

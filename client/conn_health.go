@@ -8,7 +8,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 const (
@@ -172,7 +172,7 @@ func (c *conn) pong(id uint64) bool {
 	if c.detector.state != detectorPingSent || id != c.detector.pingID {
 		return false
 	}
-	probe.Reached(probe.ClientPinged)
+	testprobe.Reached(testprobe.ClientPinged)
 	c.detector.heard()
 	return true
 }
@@ -274,12 +274,12 @@ func (l *link) sweep(last sweepMode) sweepMode {
 		return sweepIdle
 	}
 	if silent {
-		probe.Reached(probe.ClientNodeFellSilent)
+		testprobe.Reached(testprobe.ClientNodeFellSilent)
 		l.seek(n, searchGoal{silent: true, why: fmt.Errorf("node %s is not answering requests", n.node())})
 	}
 	dead, next := l.checkNode(n, last, maxSilence)
 	if dead {
-		probe.Reached(probe.ClientNodeDied)
+		testprobe.Reached(testprobe.ClientNodeDied)
 		l.seek(n, searchGoal{silent: true, pinged: true, why: fmt.Errorf("node %s: %w", n.node(), errNoPong)})
 	}
 	if ask {
@@ -333,7 +333,7 @@ func (q *leaderQuery) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
 	if leader.GetNode() == "" {
 		// The node may have been removed from the cluster. It still relays requests, but has no
 		// events for watches.
-		probe.Reached(probe.ClientNodeKnowsNoLeader)
+		testprobe.Reached(testprobe.ClientNodeKnowsNoLeader)
 		q.link.seek(q.conn, searchGoal{informed: true})
 		return
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/transport"
 )
 
@@ -104,7 +104,7 @@ func (l *link) serve(c *conn) (useful bool) {
 		if next == nil {
 			return useful
 		}
-		probe.Reached(probe.ClientFoundABetterNode)
+		testprobe.Reached(testprobe.ClientFoundABetterNode)
 		c = next
 	}
 }
@@ -174,7 +174,7 @@ func (l *link) drop(c *conn, why error) (useful bool) {
 		kept = append(kept, k)
 	}
 	if len(kept) > 0 {
-		probe.Reached(probe.ClientLostAConnectionWithRequests)
+		testprobe.Reached(testprobe.ClientLostAConnectionWithRequests)
 	}
 	l.waiting = slices.DeleteFunc(l.waiting, func(k *call) bool { return k.oneConn }) // these were waiting for a retry
 	l.waiting = append(kept, l.waiting...)

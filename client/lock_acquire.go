@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/internal/tracecontext"
 )
 
@@ -109,7 +109,7 @@ func (a *acquire) decidedLocked(d decision) {
 	s := a.session
 	switch {
 	case a.releasePendingLocked(d.err):
-		probe.Reached(probe.ClientAcquiredWhatItLetsGo)
+		testprobe.Reached(testprobe.ClientAcquiredWhatItLetsGo)
 		a.reissueLocked(s.cluster.backoffFor(a.rejections))
 		a.rejections++
 		return
@@ -123,9 +123,9 @@ func (a *acquire) decidedLocked(d decision) {
 		a.attachLocked(&a.parts[i], d.token+Token(i), time.Duration(d.response.GetGranted().GetHoldRemainingNs()))
 	}
 	if a.abandoned {
-		probe.Reached(probe.ClientCancelledTooLate)
+		testprobe.Reached(testprobe.ClientCancelledTooLate)
 		if a.notified {
-			probe.Reached(probe.ClientGrantBehindATimeout)
+			testprobe.Reached(testprobe.ClientGrantBehindATimeout)
 		}
 	}
 	if a.abandoned || a.failure != nil {
@@ -140,14 +140,14 @@ func (a *acquire) decidedLocked(d decision) {
 func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
 	h := a.session.grants.find(a.owner(), p.lock.path, token)
 	if h == nil {
-		probe.Reached(probe.ClientHeardOfTheEndFirst)
+		testprobe.Reached(testprobe.ClientHeardOfTheEndFirst)
 		a.failure = cmp.Or(a.failure, missed(p.lock.path))
 		return
 	}
 	if errors.Is(h.endCause, ReasonReleased) {
 		// This process has released the grant, but this acquire had re-entered it before. One
 		// acquisition remains, and a new validity begins. The old contexts stay cancelled.
-		probe.Reached(probe.ClientReenteredWhatItReleases)
+		testprobe.Reached(testprobe.ClientReenteredWhatItReleases)
 		h.endCause = nil
 	}
 	if a.timed && h.capped && remaining > 0 && (!h.holdKnown || len(h.handles) == 0) {
@@ -180,7 +180,7 @@ func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
 				"for the TTL: heartbeats are acknowledged too late to keep the session valid; use a longer TTL"}
 			return false
 		}
-		probe.Reached(probe.ClientGrantWaitedForValidity)
+		testprobe.Reached(testprobe.ClientGrantWaitedForValidity)
 		if !s.waitLocked(ctx) {
 			return false
 		}
@@ -201,7 +201,7 @@ func (a *acquire) giveBackLocked() {
 			g.detachLocked()
 		default:
 			if a.failure != nil {
-				probe.Reached(probe.ClientGaveBackTheOthers)
+				testprobe.Reached(testprobe.ClientGaveBackTheOthers)
 			}
 			a.disposing++
 			g.releaseLocked(a)

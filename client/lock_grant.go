@@ -8,7 +8,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // held is a grant of the session. All acquisitions of its owner share it. Guarded by Session.mu.
@@ -54,7 +54,7 @@ func (h *held) expiryErrorLocked(now validity.Reading) *Error {
 	e := h.lost("no heartbeat was acknowledged in time")
 	e.Cause = h.session.cause
 	if h.capped && h.hold.Remaining(now) <= 0 {
-		probe.Reached(probe.ClientHoldRanOut)
+		testprobe.Reached(testprobe.ClientHoldRanOut)
 		e.Detail = "the hold has ended"
 	} else if e.Cause == nil {
 		e.Cause = h.session.Rejection()
@@ -74,7 +74,7 @@ type holdQuery struct {
 }
 
 func (h *held) askForHoldLocked() {
-	probe.Reached(probe.ClientAskedWhatRemains)
+	testprobe.Reached(testprobe.ClientAskedWhatRemains)
 	s, q := h.session, &holdQuery{held: h}
 	q.handler = q
 	q.session = s

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // release is the release of one acquisition. It is repeated until the service has decided it or the
@@ -147,7 +147,7 @@ func (r *release) reportLocked(err error) {
 
 // overdue implements handler: the callers get an error, and the release continues.
 func (r *release) overdue(*call) bool {
-	probe.Reached(probe.ClientReleaseGoesOn)
+	testprobe.Reached(testprobe.ClientReleaseGoesOn)
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
 	r.reportLocked(r.pendingError())

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // yielding is what a holder does when its lock is revoked.
@@ -37,7 +37,7 @@ func (h *held) revokingLocked(number uint64) {
 	}
 	h.revocation = number
 	if h.converting {
-		probe.Reached(probe.ClientRevokedWhileItConverts)
+		testprobe.Reached(testprobe.ClientRevokedWhileItConverts)
 	}
 	var asked []*Grant
 	for _, g := range h.handles {
@@ -49,7 +49,7 @@ func (h *held) revokingLocked(number uint64) {
 		h.confirmRevocationLocked()
 		return
 	}
-	probe.Reached(probe.ClientYielded)
+	testprobe.Reached(testprobe.ClientYielded)
 	go h.yield(asked)
 }
 
@@ -70,7 +70,7 @@ func (h *held) yield(asked []*Grant) {
 			select {
 			case <-done:
 			case <-ctx.Done():
-				probe.Reached(probe.ClientYieldedTooSlowly)
+				testprobe.Reached(testprobe.ClientYieldedTooSlowly)
 			}
 		})
 	}

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // withdraw withdraws the request because its caller's context has ended for the reason why. It returns the outcome as soon as
@@ -74,7 +74,7 @@ func (r *request) takeBackLocked() bool {
 	if !s.link.giveUp(&r.call) {
 		return false
 	}
-	probe.Reached(probe.ClientTookBackWhatNobodyHeard)
+	testprobe.Reached(testprobe.ClientTookBackWhatNobodyHeard)
 	r.sequence = 0
 	s.window.reuse(sequence)
 	return true

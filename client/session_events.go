@@ -6,7 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // feed applies a session's sequence of events: the responses to its requests, the ends of its waits, and the other changes of
@@ -42,7 +42,7 @@ func (f *feed) receive(frame *lockstepv1.NodeFrame, from *conn) (applied bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f.fetch != nil {
-		probe.Reached(probe.ClientSkippedToTheState)
+		testprobe.Reached(testprobe.ClientSkippedToTheState)
 		return false
 	}
 	for _, e := range frame.GetSessionEvents().GetEvents() {
@@ -188,7 +188,7 @@ func (f *feed) adoptGrantsLocked(state *lockstepv1.SessionState, asked validity.
 	for _, hg := range state.GetGrants() {
 		info := grantInfo(hg.GetGrant())
 		if before := s.grants.find(info.Owner, info.Path, info.holding()); before != nil && before.info.Token != info.Token {
-			probe.Reached(probe.ClientFollowedAConversion)
+			testprobe.Reached(testprobe.ClientFollowedAConversion)
 		}
 		h := s.grants.adopt(s, info)
 		present[h] = true
@@ -196,7 +196,7 @@ func (f *feed) adoptGrantsLocked(state *lockstepv1.SessionState, asked validity.
 			h.setHold(asked, time.Duration(hg.GetHoldRemainingNs()))
 		}
 		if info.Revocation != 0 && h.revocation == 0 {
-			probe.Reached(probe.ClientFoundARevocation)
+			testprobe.Reached(testprobe.ClientFoundARevocation)
 			h.revokingLocked(info.Revocation)
 		}
 	}
@@ -219,7 +219,7 @@ func (f *feed) settleRequestsLocked(state *lockstepv1.SessionState, from *conn) 
 		case o.GetToken() == 0:
 			r.waitEndedLocked(EndReason(o.GetReason()))
 		default:
-			probe.Reached(probe.ClientFoundItsGrantByAsking)
+			testprobe.Reached(testprobe.ClientFoundItsGrantByAsking)
 			r.decideLocked(decision{token: Token(o.GetToken())})
 		}
 	}

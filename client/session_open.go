@@ -9,7 +9,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
 	"lockstep/internal/clienthooks"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 const (
@@ -221,7 +221,7 @@ func (l *link) rebind(s *Session, n *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s.bound == n {
-		probe.Reached(probe.ClientBoundAnew)
+		testprobe.Reached(testprobe.ClientBoundAnew)
 		s.bound = nil
 	}
 	l.bindLocked(s)

@@ -11,7 +11,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/logpos"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // request is a call that changes something. Its sequence ensures that it takes effect once, however often it is sent. It lives
@@ -134,7 +134,7 @@ func (r *request) issueLocked() {
 		if timeout := s.cluster.cfg.RequestTimeout; timeout > 0 {
 			r.deadline = s.cluster.mono().Now().Add(timeout)
 		}
-		probe.Reached(probe.ClientWindowFull)
+		testprobe.Reached(testprobe.ClientWindowFull)
 		s.window.backlog = append(s.window.backlog, r)
 		return
 	}
@@ -183,7 +183,7 @@ func (r *request) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
 // respondLocked handles the service's response.
 func (r *request) respondLocked(f *lockstepv1.NodeFrame) {
 	if r.abandoned {
-		probe.Reached(probe.ClientResponseBehindACancellation)
+		testprobe.Reached(testprobe.ClientResponseBehindACancellation)
 	}
 	switch {
 	case f.GetQueued() != nil && r.asksForLock():

@@ -6,7 +6,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
 	"lockstep/internal/clienthooks"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // lifetime says how long a session and its grants are valid. Guarded by Session.mu.
@@ -50,12 +50,12 @@ func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lo
 	changed := position(r.GetGrantsPosition())
 	behind := changed.Compare(s.feed.seen) > 0
 	if behind {
-		probe.Reached(probe.ClientBeatOvertookEvents)
+		testprobe.Reached(testprobe.ClientBeatOvertookEvents)
 	}
 	s.observeAcknowledged(clienthooks.AcknowledgedHeartbeat, stamp, behind)
 	now := s.cluster.now()
 	if s.state == StateJeopardy && s.lifetime.span != (validity.Span{}) {
-		probe.Reached(probe.ClientHeardWhileInJeopardy)
+		testprobe.Reached(testprobe.ClientHeardWhileInJeopardy)
 	}
 	s.lifetime.extend(from, changed, now)
 	if !s.catchUpLocked() {

@@ -7,7 +7,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // scope says which events a watch wants.
@@ -105,7 +105,7 @@ func (h *watchHub) startLocked(w *watch) {
 	t.starting, h.byWire[s.wire] = s, s
 	start := &lockstepv1.StartWatch{Watch: s.wire, Prefix: t.prefix, Exact: t.exact, WithListing: w.listing}
 	if w.after != nil && !w.listing {
-		probe.Reached(probe.ClientResumedAWatch)
+		testprobe.Reached(testprobe.ClientResumedAWatch)
 		s.after, start.After = w.after, wirePosition(*w.after)
 	}
 	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}})
@@ -267,7 +267,7 @@ func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	}
 	switch end.GetReason() {
 	case lockstepv1.WatchEnded_REASON_HISTORY_GONE:
-		probe.Reached(probe.ClientHistoryWasGone)
+		testprobe.Reached(testprobe.ClientHistoryWasGone)
 		oldest := position(end.GetOldest())
 		h.link.cluster.origin().position(&oldest)
 		for w := range s.watches {

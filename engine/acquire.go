@@ -7,7 +7,7 @@ import (
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/logtime"
 	"lockstep/engine/queue"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // acquire grants, queues or rejects a request.
@@ -33,7 +33,7 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 		case overdue:
 			// The overdue grant must end first, whatever the modes: an owner never has two grants
 			// on one lock.
-			probe.Reached(probe.EngineMetItsOwnOverdueGrant)
+			testprobe.Reached(testprobe.EngineMetItsOwnOverdueGrant)
 			w.inside = 1
 		case len(w.requested) == 1:
 			return e.reenter(s, l, g, &w.requested[0])
@@ -85,13 +85,13 @@ func (e *Engine) grantNow(s *session, w *waiter) Result {
 func (e *Engine) grantedResponse(w *waiter, first Token) Result {
 	response := &Granted{HoldRemaining: w.hold, Position: e.position()}
 	if len(w.requested) > 1 {
-		probe.Reached(probe.EngineGrantedSeveralAtOnce)
+		testprobe.Reached(testprobe.EngineGrantedSeveralAtOnce)
 	}
 	for i := range w.requested {
 		l, _ := e.findLock(w.requested[i].Path)
 		g, _ := l.holders.get(first + Token(i))
 		if l.line != nil && l.line.lockDelays.Len() > 0 {
-			probe.Reached(probe.EngineGrantedBesideALockDelay)
+			testprobe.Reached(testprobe.EngineGrantedBesideALockDelay)
 		}
 		if i == 0 {
 			response.Grant = l.holder(g)
@@ -124,7 +124,7 @@ func (e *Engine) reenter(s *session, l *lock, g *grant, want *LockRequest) Resul
 	if g.count >= MaxCount {
 		return e.exhausted(limitCount)
 	}
-	probe.Reached(probe.EngineReentered)
+	testprobe.Reached(testprobe.EngineReentered)
 	l = e.touchLock(l)
 	g = l.holders.change(e.generation, g.token)
 	g.count++
@@ -140,11 +140,11 @@ func (e *Engine) checkRules(s *session, w *waiter) Result {
 	for i := range w.requested {
 		want := &w.requested[i]
 		if l, found := e.findLock(want.Path); found && l.requests() > 0 && l.of != want.Of {
-			probe.Reached(probe.EngineRejectedOtherPermits)
+			testprobe.Reached(testprobe.EngineRejectedOtherPermits)
 			return e.reject(ReasonPermits)
 		}
 		if e.rulesOf(want.Path).Scheme == Ordered && s.holdsBehind(w.owner, want.Path) {
-			probe.Reached(probe.EngineRejectedOutOfOrder)
+			testprobe.Reached(testprobe.EngineRejectedOutOfOrder)
 			return e.reject(ReasonOrder)
 		}
 	}
@@ -207,7 +207,7 @@ func (e *Engine) holderBlockers(w *waiter) (first *Grant) {
 func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 	scheme := e.rulesOf(w.path()).Scheme
 	if scheme == WaitDie && e.blockedByOlder(w) {
-		probe.Reached(probe.EngineLetAnElderGoFirst)
+		testprobe.Reached(testprobe.EngineLetAnElderGoFirst)
 		e.keepAge(s, w.owner, w.age)
 		rejection := e.reject(ReasonDied)
 		rejection.Age = w.age

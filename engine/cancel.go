@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/internal/probe"
+import "lockstep/internal/testprobe"
 
 // cancel cancels a request, whatever its state.
 func (e *Engine) cancel(s *session, c *Cancel) Result {
@@ -22,7 +22,7 @@ func (e *Engine) cancel(s *session, c *Cancel) Result {
 	if c.Target > s.ackedThrough+ReplyWindow {
 		return e.reject(ReasonSequenceWindow)
 	}
-	probe.Reached(probe.EngineCancelledBeforeItCame)
+	testprobe.Reached(testprobe.EngineCancelledBeforeItCame)
 	e.keep(s, c.Target, anyRequest, e.reject(ReasonCancelled))
 	return &Cancelled{Outcome: NeverExecuted, Position: e.position()}
 }
@@ -58,7 +58,7 @@ func (e *Engine) tooLate(s *session, first, last Token, of WaiterID) Result {
 		case response.Outcome == WasGranted:
 			response.And = append(response.And, grant)
 		default:
-			probe.Reached(probe.EngineCancelledTooLate)
+			testprobe.Reached(testprobe.EngineCancelledTooLate)
 			response.Outcome, response.Grant = WasGranted, grant
 			if grant.Until != 0 {
 				response.HoldRemaining = max(0, grant.Until.Sub(e.time))
@@ -66,7 +66,7 @@ func (e *Engine) tooLate(s *session, first, last Token, of WaiterID) Result {
 		}
 	}
 	if len(response.And) > 0 {
-		probe.Reached(probe.EngineCancelledSeveralTooLate)
+		testprobe.Reached(testprobe.EngineCancelledSeveralTooLate)
 	}
 	return response
 }

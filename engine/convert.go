@@ -6,7 +6,7 @@ import (
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // convert changes the mode of an existing grant. A mode that the current one covers applies at
@@ -69,7 +69,7 @@ func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
 		return e.held(w)
 	}
 	if other := e.upgradeConflict(l, g, w); other != nil {
-		probe.Reached(probe.EngineRejectedASecondUpgrade)
+		testprobe.Reached(testprobe.EngineRejectedASecondUpgrade)
 		rejection, holder := e.reject(ReasonUpgradeConflict), l.holder(other)
 		rejection.Holder = &holder
 		return rejection
@@ -149,7 +149,7 @@ func (e *Engine) swapNow(s *session, l *lock, t Token, m Mode) Result {
 	e.touchAll(l)
 	e.settle()
 	if e.grants > grants {
-		probe.Reached(probe.EngineConversionMadeRoom)
+		testprobe.Reached(testprobe.EngineConversionMadeRoom)
 	}
 	l, _ = e.findLock(path)
 	g, _ := l.holders.get(token)
@@ -194,7 +194,7 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 	g.setSince(e.emit(ev))
 	s.grantsChanged = g.since()
 	if w != nil {
-		probe.Reached(probe.EngineConvertedAfterAWait)
+		testprobe.Reached(testprobe.EngineConvertedAfterAWait)
 		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Token: token, Position: g.since()})
 	}
 	l.holders.add(e.generation, g)

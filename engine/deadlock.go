@@ -6,7 +6,7 @@ import (
 	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
 	"lockstep/engine/queue"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // Link is one member of a deadlock: an owner and the lock it waits for. Token is the token of the
@@ -92,7 +92,7 @@ func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) 
 		}
 		broken.Links, broken.Length = g.describe(way, victim)
 		broken.Labels = e.labelsOf(broken.Links)
-		probe.Reached(probe.EngineBrokeADeadlock)
+		testprobe.Reached(testprobe.EngineBrokeADeadlock)
 	case whole || how == searchAfterRules:
 		return nil, true
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"lockstep/api/lockpath"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // dueKey orders deadlines by time, and then by the position of the event that started the wait,
@@ -65,7 +65,7 @@ func (e *Engine) fireDue() {
 			e.abandon(SessionID(key.since.Index - claimsFollow))
 		}
 	}
-	probe.Reached(probe.EngineFiredAllItMay)
+	testprobe.Reached(testprobe.EngineFiredAllItMay)
 }
 
 // NextDue returns the earliest pending deadline. Work left over from an earlier entry is due now, or at its next step.

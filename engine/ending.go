@@ -2,7 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // endGracefully ends a session at the request of its client.
@@ -32,7 +32,7 @@ func (e *Engine) freePending() {
 		if !found {
 			return
 		}
-		probe.Reached(probe.EngineFreedInPortions)
+		testprobe.Reached(testprobe.EngineFreedInPortions)
 		s, _ := e.sessions.Get(id)
 		e.free(e.touchSession(s))
 	}
@@ -46,7 +46,7 @@ func (e *Engine) free(s *session) {
 		reason = EndSessionEnded
 	}
 	for s.waiters > 0 && e.freeable > 0 && e.moves > 0 {
-		probe.Reached(probe.EngineDiedWaiting)
+		testprobe.Reached(testprobe.EngineDiedWaiting)
 		e.freeable--
 		_, w, _ := s.own.waits.Min()
 		e.spend(movesPerEnd * e.movesOf(w))

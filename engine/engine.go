@@ -6,7 +6,7 @@ import (
 
 	"lockstep/engine/cow"
 	"lockstep/engine/queue"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // Engine is the lock state machine of one partition. It is not safe for concurrent use; its Views
@@ -117,7 +117,7 @@ func (e *Engine) Apply(entry Entry) Outcome {
 	}
 	e.index, e.term = entry.Index, entry.Term
 	if entry.Time < e.time {
-		probe.Reached(probe.EngineTimeStoodStill)
+		testprobe.Reached(testprobe.EngineTimeStoodStill)
 	}
 	before := e.time
 	e.time = max(e.time, entry.Time)

@@ -4,7 +4,7 @@ import (
 	"lockstep/api/lockpath"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // give grants an admitted request to its touched session and returns the first token. If the
@@ -185,7 +185,7 @@ func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revo
 		s.grantsChanged = at
 		e.noteLoss(s, reason)
 		if reason == EndHoldExpired && s.state == SessionJeopardy {
-			probe.Reached(probe.EngineHoldExpiredInJeopardy)
+			testprobe.Reached(testprobe.EngineHoldExpiredInJeopardy)
 		}
 	}
 	e.dropValue(l, &g, reason, ev.Client)
@@ -216,7 +216,7 @@ func (e *Engine) dropConversion(s *session, g *grant, reason EndReason) {
 		return
 	}
 	if w, asks := s.own.asking.Get(g.owner); asks && w.convert == g.token {
-		probe.Reached(probe.EngineConversionLostItsGrant)
+		testprobe.Reached(testprobe.EngineConversionLostItsGrant)
 		e.loseWait(w, reason)
 	}
 }
@@ -260,7 +260,7 @@ func (e *Engine) reopen(path string, since Position) {
 	c, _ := l.line.lockDelays.Get(since)
 	l.line.lockDelays.Delete(e.generation, since)
 	if l.line.waiters.Len() > 0 {
-		probe.Reached(probe.EngineReopenedForWaiters)
+		testprobe.Reached(testprobe.EngineReopenedForWaiters)
 	}
 	e.due.Delete(0, dueKey{c.Until, c.since})
 	e.charge(e.removeLeftover(Leftover{path, LeftoverDelay, c.Token}), -shareOf(path), -memoryOfPlace)

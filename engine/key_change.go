@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"lockstep/engine/logtime"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // The receipt of a ChangeKeys says whether it has made its changes.
@@ -14,7 +14,7 @@ var keysChanged, keysUnchanged = receipt{reason: ReasonSecretReused}, receipt{re
 func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	u := e.userOf(c.Principal)
 	if r, repeated := e.receiptOf(c.SecretHash); repeated {
-		probe.Reached(probe.EngineRepeatedKeys)
+		testprobe.Reached(testprobe.EngineRepeatedKeys)
 		defer e.forgetUser(u)
 		if rejection := e.checkRoutes(nil, c); rejection != nil && r.reason != keysChanged.reason {
 			return cmp.Or(e.hidesKeys(u, c), rejection) // the states of the keys would be those of a cluster that does not own them
@@ -22,7 +22,7 @@ func (e *Engine) changeKeys(c *ChangeKeys) Result {
 		return cmp.Or(e.hidesKeys(u, c), e.keys(c, r.reason == keysChanged.reason))
 	}
 	if response := e.validateKeys(u, c); response != nil {
-		probe.Reached(probe.EngineFoundOtherKeys)
+		testprobe.Reached(testprobe.EngineFoundOtherKeys)
 		// Without a receipt, a late copy could make a key that nobody knows of.
 		return cmp.Or(e.addReceipt(c.SecretHash, c.Principal, keysUnchanged), response)
 	}

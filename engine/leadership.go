@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/internal/probe"
+import "lockstep/internal/testprobe"
 
 // becomeLeader begins a leadership. Raft may commit the command in a later term than the one in
 // which it was proposed. Then the leadership never begins.
@@ -35,7 +35,7 @@ func (e *Engine) livingOf(term uint64, id SessionID) (*session, Result) {
 
 // late rejects a command that was decided in an earlier term.
 func (e *Engine) late() Result {
-	probe.Reached(probe.EngineRejectedALateDecision)
+	testprobe.Reached(testprobe.EngineRejectedALateDecision)
 	return e.reject(ReasonStaleTerm)
 }
 
@@ -75,7 +75,7 @@ func (e *Engine) alive(c *Alive) Result {
 		return rejection
 	}
 	if s.state == SessionJeopardy {
-		probe.Reached(probe.EngineRecoveredFromJeopardy)
+		testprobe.Reached(testprobe.EngineRecoveredFromJeopardy)
 		s = e.touchSession(s)
 		s.becomeAlive()
 		e.emit(Event{Kind: EventSessionAlive, Session: s.id})

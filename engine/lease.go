@@ -6,7 +6,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/engine/logtime"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // A lease is one request for locks, with its grants, that belongs to whoever knows its secret. It is stored as a session
@@ -171,7 +171,7 @@ func (e *Engine) setClaim(s *session, by LogTime) {
 
 // abandon ends a lease whose caller has stopped asking. That is safe even if the lease has its grants, because no response had them.
 func (e *Engine) abandon(id SessionID) {
-	probe.Reached(probe.EngineAbandonedALease)
+	testprobe.Reached(testprobe.EngineAbandonedALease)
 	s, _ := e.sessions.Get(id)
 	s = e.touchSession(s)
 	e.setClaim(s, 0)

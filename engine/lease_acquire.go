@@ -9,7 +9,7 @@ import (
 	"lockstep/engine/authz"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/logtime"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // AcquireLease begins a lease. The secret identifies the request: a retry returns the state of the lease, or why there is none.
@@ -98,7 +98,7 @@ func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
 
 func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if r, used := e.receiptOf(c.SecretHash); used {
-		probe.Reached(probe.EngineAnsweredFromAReceipt)
+		testprobe.Reached(testprobe.EngineAnsweredFromAReceipt)
 		return e.rejectAgain(r)
 	}
 	if s, found := e.findLease(c.SecretHash); found {
@@ -159,7 +159,7 @@ func (e *Engine) acquireAgain(s *session, c *AcquireLease) Result {
 	}
 	s = e.touchSession(s)
 	if rejection == nil && s.grants > 0 {
-		probe.Reached(probe.EngineClaimedALease)
+		testprobe.Reached(testprobe.EngineClaimedALease)
 		rejection = e.checkLeaseValue(s, c)
 	}
 	if rejected, is := rejection.(*Rejected); is { // its caller never learns of the grants

@@ -7,7 +7,7 @@ import (
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // lock is the record of a lock that is held, waited for, under a lock delay, or has a value, or
@@ -242,7 +242,7 @@ func (l *lock) named(s *session, owner OwnerID, t Token) (*grant, bool) {
 		if !found || g.terms().first == 0 || t < g.terms().first || t > g.token {
 			return nil, false
 		}
-		probe.Reached(probe.EngineNamedAnEarlierToken)
+		testprobe.Reached(testprobe.EngineNamedAnEarlierToken)
 	}
 	return g, g.session == s.id && g.owner == owner
 }

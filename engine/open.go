@@ -1,7 +1,7 @@
 package engine
 
 import (
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // openSession opens a session, or returns the one that the same secret opened.
@@ -68,7 +68,7 @@ func (e *Engine) openAgain(id SessionID, c *OpenSession) Result {
 	case s.state == SessionExpired:
 		return e.reject(ReasonSessionExpired)
 	default:
-		probe.Reached(probe.EngineOpenedAgain)
+		testprobe.Reached(testprobe.EngineOpenedAgain)
 		return s.openedResponse()
 	}
 }

@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/internal/probe"
+import "lockstep/internal/testprobe"
 
 // A persistent grant outlives its session. It is for holders that want nobody else to continue
 // before a person has looked. After the session's end the grant has no owner and keeps its token.
@@ -13,7 +13,7 @@ func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndRea
 	if g, _ := l.holders.get(token); !g.persistent || g.terms().revocation != 0 {
 		return false
 	}
-	probe.Reached(probe.EngineLeftAGrantBehind)
+	testprobe.Reached(testprobe.EngineLeftAGrantBehind)
 	l = e.touchLock(l)
 	g := l.holders.change(e.generation, token)
 	s.own.remove(e.generation, l, g)

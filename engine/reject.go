@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // Names of the limits, used in Rejected.Limit.
@@ -47,7 +47,7 @@ func (e *Engine) invalid(what string) *Rejected {
 
 // exhausted returns the rejection of a request that would exceed a limit.
 func (e *Engine) exhausted(limit string) *Rejected {
-	probe.Reached(probe.EngineReachedALimit)
+	testprobe.Reached(testprobe.EngineReachedALimit)
 	rejection := e.rejectWith(ReasonResourceExhausted, Cause{Limit: limit})
 	rejection.RetryAfter = RetryHint
 	return rejection

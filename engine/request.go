@@ -2,7 +2,7 @@ package engine
 
 import (
 	"lockstep/engine/fingerprint"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // request executes a client's command exactly once. The response for a sequence is kept until the
@@ -63,7 +63,7 @@ func (e *Engine) admit(r *Request, fingerprint uint64) (*session, Result) {
 	s = e.touchSession(s)
 	e.acknowledge(s, r)
 	if r.Sequence <= s.ackedThrough {
-		probe.Reached(probe.EngineRejectedWhatWasAcknowledged)
+		testprobe.Reached(testprobe.EngineRejectedWhatWasAcknowledged)
 		return nil, e.reject(ReasonSequenceAcknowledged)
 	}
 	if r.Sequence > s.ackedThrough+ReplyWindow {
@@ -75,9 +75,9 @@ func (e *Engine) admit(r *Request, fingerprint uint64) (*session, Result) {
 			return nil, e.reject(ReasonSequenceReused)
 		}
 		if kept.fingerprint == anyRequest {
-			probe.Reached(probe.EngineCameAfterItsCancellation)
+			testprobe.Reached(testprobe.EngineCameAfterItsCancellation)
 		}
-		probe.Reached(probe.EngineAnsweredAgain)
+		testprobe.Reached(testprobe.EngineAnsweredAgain)
 		return nil, kept.result
 	}
 	return s, nil

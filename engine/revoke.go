@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/internal/probe"
+import "lockstep/internal/testprobe"
 
 // A revocation has two phases, so that no holder loses a grant that it still considers valid. First
 // the engine asks the holder's client to release the grant. The grant ends when the client
@@ -21,7 +21,7 @@ func (e *Engine) revoke(s *session, c *Revoke) Result {
 	by := &Revoker{Client: s.client, Reason: c.Reason}
 	switch {
 	case g.session == 0: // nobody considers it valid
-		probe.Reached(probe.EngineClearedWhatWasLeftBehind)
+		testprobe.Reached(testprobe.EngineClearedWhatWasLeftBehind)
 		e.endGrantBy(c.Path, c.Token, EndRevoked, by)
 	case c.Now:
 		e.endGrantBy(c.Path, c.Token, EndBroken, by)
@@ -40,7 +40,7 @@ func (e *Engine) revoke(s *session, c *Revoke) Result {
 // operator asked for the revocation.
 func (e *Engine) revocation(l *lock, g *grant, reason EndReason, by *Revoker) uint64 {
 	if number := g.terms().revocation; number != 0 {
-		probe.Reached(probe.EngineRevokedAgain)
+		testprobe.Reached(testprobe.EngineRevokedAgain)
 		return number
 	}
 	l = e.touchLock(l)
@@ -69,7 +69,7 @@ func (e *Engine) revocation(l *lock, g *grant, reason EndReason, by *Revoker) ui
 func (e *Engine) revocationSeen(s *session, c *RevocationSeen) Result {
 	token, revoking := s.own.revocations.Get(c.Number)
 	if !revoking {
-		probe.Reached(probe.EngineSawTheRevocationTooLate)
+		testprobe.Reached(testprobe.EngineSawTheRevocationTooLate)
 		return &Done{Position: e.position()}
 	}
 	path, _ := s.own.grants.Get(token)

@@ -7,7 +7,7 @@ import (
 	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // setRules changes how the locks of a namespace are queued and granted. It requeues all waiting
@@ -30,7 +30,7 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 		valued, locked := e.valuedIn(namespace)
 		switch {
 		case locked:
-			probe.Reached(probe.EngineKeptHierarchy)
+			testprobe.Reached(testprobe.EngineKeptHierarchy)
 			return e.reject(ReasonNamespaceInUse)
 		case len(valued) > MaxValued:
 			return e.exhausted(limitValued)
@@ -209,7 +209,7 @@ func (e *Engine) requeue(moves int) {
 		s := e.dequeue(w)
 		e.queueAgain(s, &next)
 		moved = append(moved, &next)
-		probe.Reached(probe.EngineQueuedAnew)
+		testprobe.Reached(testprobe.EngineQueuedAnew)
 	}
 	for _, w := range moved {
 		s, _ := e.sessions.Get(w.session)

@@ -5,7 +5,7 @@ import (
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // touch records that a lock's holders, delays or queue changed, so that its waiters must be
@@ -62,7 +62,7 @@ func (e *Engine) settle() {
 		granted++
 	}
 	if granted > 1 {
-		probe.Reached(probe.EngineWokeSeveral)
+		testprobe.Reached(testprobe.EngineWokeSeveral)
 	}
 	for _, path := range changed {
 		if l, found := e.findLock(path); found {
@@ -169,11 +169,11 @@ func (e *Engine) serve(w *waiter) {
 // its wait has ended; see acquire. s is its session.
 func (e *Engine) fit(s *session, w *waiter) bool {
 	if logtime.Passed(w.deadline, e.time) {
-		probe.Reached(probe.EnginePassedOverALateWaiter)
+		testprobe.Reached(testprobe.EnginePassedOverALateWaiter)
 		return false // its client may already have given up
 	}
 	if s.state == SessionExpired {
-		probe.Reached(probe.EnginePassedOverADeadWaiter)
+		testprobe.Reached(testprobe.EnginePassedOverADeadWaiter)
 		return false // its session has ended
 	}
 	if w.convert != 0 {
@@ -190,7 +190,7 @@ func (e *Engine) blocked(s *session, w *waiter) int {
 	for i := len(w.places) - 1; i >= 0; i-- {
 		if l, found := e.findLock(w.places[i].path); found && !e.admits(l, s, w, w.places[i].mode) {
 			if i < len(w.places)-1 && l.line != nil && l.line.lockDelays.Len() > 0 {
-				probe.Reached(probe.EngineLockDelayAbove)
+				testprobe.Reached(testprobe.EngineLockDelayAbove)
 			}
 			return i
 		}
@@ -230,7 +230,7 @@ func (l *lock) modesAhead(k queue.Key) mode.Set {
 func (e *Engine) admitsInside(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
 	others, own := e.apart(l, s, w.owner)
 	if hasAlready(own, m) && mode.CompatibleWithAll(m, others) {
-		probe.Reached(probe.EngineHadItsPlaceAlready)
+		testprobe.Reached(testprobe.EngineHadItsPlaceAlready)
 		return true
 	}
 	return queue.Admit(m, others, e.notKeptOut(l.path, s, w.owner, ahead))

@@ -5,7 +5,7 @@ import (
 	"lockstep/engine/authz"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // MaxValueBytes bounds the size of a lock's value.
@@ -112,7 +112,7 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 		return e.lacksAt(authz.Force, c.Path)
 	}
 	if c.Checked && c.Version != l.version() {
-		probe.Reached(probe.EngineRejectedAnOldVersion)
+		testprobe.Reached(testprobe.EngineRejectedAnOldVersion)
 		return e.reject(ReasonVersion)
 	}
 	if c.Data == "" {
@@ -191,7 +191,7 @@ func (e *Engine) mayWrite(path string, t Token) Result {
 	}
 	g, found := l.holders.get(t)
 	if !found || !e.stands(g) {
-		probe.Reached(probe.EngineRejectedAWriteOfThePast)
+		testprobe.Reached(testprobe.EngineRejectedAWriteOfThePast)
 		return e.reject(ReasonNotHolder)
 	}
 	if g.mode != Exclusive {
@@ -222,7 +222,7 @@ func (e *Engine) dropValue(l *lock, g *grant, reason EndReason, holder *Client) 
 	if l.value == nil || l.value.Grant == 0 || !g.named(l.value.Grant) {
 		return
 	}
-	probe.Reached(probe.EngineValueWentWithItsGrant)
+	testprobe.Reached(testprobe.EngineValueWentWithItsGrant)
 	e.clearValue(l, Event{Session: g.session, Token: g.token, Reason: reason, Client: holder})
 }
 

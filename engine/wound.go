@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lockstep/engine/authz"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // wound makes a newly queued request wait only for older owners. It asks younger owners to release
@@ -57,11 +57,11 @@ func (e *Engine) wound(w *waiter) (waits bool) {
 		switch l, _ := e.locks.Get(v.path); {
 		case v.ahead != nil:
 			if _, waits := e.waiting.Get(v.ahead.id); waits { // otherwise it was a conversion that ended with its grant
-				probe.Reached(probe.EngineWoundedAWaiter)
+				testprobe.Reached(testprobe.EngineWoundedAWaiter)
 				e.loseWait(v.ahead, EndWounded)
 			}
 		case !v.permit || l.lacks(w.wanted(v.path)):
-			probe.Reached(probe.EngineWoundedAHolder)
+			testprobe.Reached(testprobe.EngineWoundedAHolder)
 			g, _ := l.holders.get(v.token)
 			e.revocation(l, g, EndWounded, nil)
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
-	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/raftwire/memstore"
+	"lockstep/nodes/group/recovery"
 	"lockstep/nodes/nodestest"
 )
 
@@ -33,24 +33,24 @@ func lose(c *nodestest.Cluster) map[string]*memstore.Store {
 }
 
 // renew lets a node begin a new epoch with the state on a disk.
-func renew(t *testing.T, c *nodestest.Cluster, name string, disk *memstore.Store, now time.Time) epoch.Begun {
+func renew(t *testing.T, c *nodestest.Cluster, name string, disk *memstore.Store, now time.Time) recovery.Begun {
 	t.Helper()
-	state, _, err := epoch.Read(storesOf(disk), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
+	state, _, err := recovery.Read(storesOf(disk), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	state.Saved = now.Add(-time.Hour)
 	members := map[string]string{}
 	for _, member := range c.Names() {
 		members[member] = c.Address(member)
 	}
-	return begin(t, c, state, epoch.Config{Node: name, Members: members, Now: now})
+	return begin(t, c, state, recovery.Config{Node: name, Members: members, Now: now})
 }
 
 // begin writes the first state of an epoch to a new disk of a node.
-func begin(t *testing.T, c *nodestest.Cluster, state epoch.State, cfg epoch.Config) epoch.Begun {
+func begin(t *testing.T, c *nodestest.Cluster, state recovery.State, cfg recovery.Config) recovery.Begun {
 	t.Helper()
 	next, name := memstore.New(), cfg.Node
 	cfg.Cluster, cfg.Rand = nodestest.Name, rand.New(rand.NewPCG(uint64(cfg.Now.Unix()), uint64(name[1])))
-	begun, err := epoch.Begin(storesOf(next), state, cfg)
+	begun, err := recovery.Begin(storesOf(next), state, cfg)
 	require.NoError(t, err)
 	c.Exchange(name, next)
 	return begun
@@ -158,9 +158,9 @@ func TestOldDisksCannotJoinANewEpoch(t *testing.T) {
 }
 
 // goOnAlone recovers a node from a disk, as `lockstepd recover --accept-loss` does.
-func goOnAlone(t *testing.T, c *nodestest.Cluster, name string, disk *memstore.Store, now time.Time) epoch.Begun {
+func goOnAlone(t *testing.T, c *nodestest.Cluster, name string, disk *memstore.Store, now time.Time) recovery.Begun {
 	t.Helper()
-	state, _, err := epoch.Read(storesOf(disk), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
+	state, _, err := recovery.Read(storesOf(disk), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	state.Saved = now.Add(-time.Hour)
 	others := map[string]string{}
@@ -169,7 +169,7 @@ func goOnAlone(t *testing.T, c *nodestest.Cluster, name string, disk *memstore.S
 			others[member] = c.Address(member)
 		}
 	}
-	return begin(t, c, state, epoch.Config{Node: name, Members: map[string]string{name: c.Address(name)}, Others: others, Now: now})
+	return begin(t, c, state, recovery.Config{Node: name, Members: map[string]string{name: c.Address(name)}, Others: others, Now: now})
 }
 
 func serving(c *nodestest.Cluster, name string) func() bool {

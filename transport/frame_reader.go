@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // FrameReader splits a stream of bytes into frames. It allocates memory only for bytes that
@@ -128,7 +128,7 @@ func (f *FrameReader) frame() (payload []byte, more bool, err error) {
 	}
 	if err := f.fill(whole); err != nil {
 		if f.end-f.start > FrameHeader && errors.Is(err, ErrReset) {
-			probe.Reached(probe.TransportFrameTornByReset)
+			testprobe.Reached(testprobe.TransportFrameTornByReset)
 		}
 		return nil, false, err
 	}

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"lockstep/chaos/limits"
 	"lockstep/chaos/planfield"
+	"lockstep/chaos/tinylimits"
 )
 
 // Features returns the sorted names of what a plan uses: each kind of step, such as "keys", and each option of a step, of a namespace
@@ -21,7 +21,7 @@ func (p Plan) Features() []string {
 		}
 	}
 	add("set", p.Settings.commonFields())
-	if p.Settings.Bounds != (limits.Values{}) { // they are drawn together, and would outweigh all other features
+	if p.Settings.Bounds != (tinylimits.Values{}) { // they are drawn together, and would outweigh all other features
 		used["tiny bounds"] = true
 	}
 	for _, n := range p.Namespaces {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/limits"
 	"lockstep/chaos/random"
+	"lockstep/chaos/tinylimits"
 )
 
 // cluster draws the numbers of voters, nonvoters and spares.
@@ -64,7 +64,7 @@ func (d *generator) bounds(r *rand.Rand) {
 	if !d.limits.Can.Has(directedNeed) || random.OneIn(r, 2) {
 		return
 	}
-	for i, b := range limits.All {
+	for i, b := range tinylimits.All {
 		tiny := logInt(r, b.Min, b.Max)
 		d.plan.Settings.Bounds[i] = random.Pick(r, tiny, tiny, 0)
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/limits"
+	"lockstep/chaos/tinylimits"
 )
 
 // Settings configure the cluster, network, disks and clients of a run. Start from DefaultSettings.
@@ -102,7 +102,7 @@ type Settings struct {
 	Grace Grace
 
 	// Bounds makes limits and buffers tiny. Only the simulator can do that.
-	Bounds limits.Values
+	Bounds tinylimits.Values
 }
 
 // Grace is the share of a TTL that is the grace period: a percentage from 2 to 90, GraceDefault, or

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/chaos/limits"
 	"lockstep/chaos/planfield"
+	"lockstep/chaos/tinylimits"
 )
 
 // DefaultSettings returns a cluster of three nodes with production settings on a local network.
@@ -20,7 +20,7 @@ func DefaultSettings() Settings {
 // fields returns all settings in printing order.
 func (s *Settings) fields() []planfield.Field {
 	all := s.commonFields()
-	for i, b := range limits.All {
+	for i, b := range tinylimits.All {
 		all = append(all, planfield.Count(b.String(), &s.Bounds[i], b.Min, b.Max, 0))
 	}
 	return all

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/internal/localcluster"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/linearizability/history"
 )
 
@@ -48,7 +48,7 @@ func (n *node) start() error {
 	w.applied = append(w.applied, appliedBy{n.name, applied})
 	return n.run(localcluster.Command{
 		Path: w.cfg.Lockstepd, Args: w.serveArgs(n), Line: func([]byte) {},
-		Env: []string{appliedVariable + "=" + applied, probe.Variable + "=" + strings.Join(w.cfg.Mutants, ",")},
+		Env: []string{appliedVariable + "=" + applied, testprobe.Variable + "=" + strings.Join(w.cfg.Mutants, ",")},
 	}, n.ended)
 }
 

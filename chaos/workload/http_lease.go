@@ -11,8 +11,8 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/chaos/capture"
 	"lockstep/chaos/plan"
+	"lockstep/chaos/trafficlog"
 	"lockstep/client"
 	"lockstep/client/validity"
 	"lockstep/linearizability/history"
@@ -41,7 +41,7 @@ type leased interface {
 func (p *process) derive(key string) (secret, secretHash string, nonce uint64) {
 	sum := sha256.Sum256([]byte(p.deps.Principal + "\x00" + key))
 	secret = fmt.Sprintf("own:%x", sum[:16])
-	return secret, capture.SecretHash(fmt.Appendf(nil, "own:%q%s", p.deps.Principal, secret)), binary.BigEndian.Uint64(sum[:]) | 1
+	return secret, trafficlog.SecretHash(fmt.Appendf(nil, "own:%q%s", p.deps.Principal, secret)), binary.BigEndian.Uint64(sum[:]) | 1
 }
 
 // acquire makes the call of the handle's leaseUse. A caller that gives up only disconnects.
@@ -77,7 +77,7 @@ func (l *httpLease) acquire(ctx context.Context) error {
 		return err
 	}
 	l.use.Secret = answer.GetSecret()
-	l.use.Call.SecretHash = cmp.Or(a.SecretHash, capture.SecretHash([]byte(l.use.Secret)))
+	l.use.Call.SecretHash = cmp.Or(a.SecretHash, trafficlog.SecretHash([]byte(l.use.Secret)))
 	l.learn(answer, sent, answer.ValidForMs)
 	l.waited = time.Duration(answer.GetWaitedMs()) * time.Millisecond
 	return nil

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
+	"lockstep/chaos/trafficlog"
 	"lockstep/client"
 	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
@@ -61,8 +61,8 @@ func (s *httpSession) mayBeRestored() bool {
 	})
 }
 
-func (s *httpSession) observer() *capture.Observer {
-	return capture.New(s.cfg.Client, 1, s.record, s.deps.Now)
+func (s *httpSession) observer() *trafficlog.Observer {
+	return trafficlog.New(s.cfg.Client, 1, s.record, s.deps.Now)
 }
 
 func (s *httpSession) sendingOf(request proto.Message) clienthooks.Sending {

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/chaos/capture"
 	"lockstep/chaos/plan"
+	"lockstep/chaos/trafficlog"
 	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
 )
@@ -106,7 +106,7 @@ func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 	secret := "the secret of " + name
 	slices.SortFunc(and, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	c := history.Call{
-		Operation: history.OpAcquireLease, SecretHash: capture.SecretHash([]byte(secret)),
+		Operation: history.OpAcquireLease, SecretHash: trafficlog.SecretHash([]byte(secret)),
 		Path: first.Path, Mode: first.Mode, Permits: first.Permits, Of: first.Of, And: history.ListOf(and...),
 		Wait: wholeMs(a.Wait), Hold: wholeMs(a.TTL), Delay: wholeMs(a.Delay), Priority: uint32(a.Priority), Checked: a.Checked,
 	}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"lockstep/client"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 var (
@@ -115,7 +115,7 @@ func validate(resource string, token, floor client.Token) error {
 
 func checkToken(resource string, token, highest client.Token) error {
 	if token <= highest {
-		probe.Reached(probe.FenceRejectedThePast)
+		testprobe.Reached(testprobe.FenceRejectedThePast)
 		return &StaleError{Resource: resource, Token: token, Highest: highest}
 	}
 	return nil

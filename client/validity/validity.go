@@ -3,7 +3,7 @@ package validity
 import (
 	"time"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // RatePercent is r, the largest permitted error of a clock's rate, in percent.
@@ -56,7 +56,7 @@ func (r Reading) Elapsed(now Reading) time.Duration {
 	// jump of the wall clock.
 	wall := now.Wall.Round(0).Sub(r.Wall.Round(0))
 	if max(wall, now.Boot-r.Boot)-now.Mono.Sub(r.Mono) > time.Second {
-		probe.Reached(probe.ValidityShortenedByAnotherClock)
+		testprobe.Reached(testprobe.ValidityShortenedByAnotherClock)
 	}
 	return max(now.Mono.Sub(r.Mono), now.Boot-r.Boot, wall, 0)
 }

@@ -11,7 +11,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/cmd/internal/render"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/sim/mutants/catalog"
 )
 
@@ -77,7 +77,7 @@ To try one, run "make mutant-guest" and pass its name to --with-mutant.`,
 
 func (a *app) marksCommand() *cobra.Command {
 	var marks []string
-	for _, m := range probe.AllCoverage() {
+	for _, m := range testprobe.AllCoverage() {
 		marks = append(marks, m.String())
 	}
 	return a.list("marks", "List the coverage marks that a swarm must reach",

@@ -54,7 +54,7 @@ reports the results so far.`,
 	flags.StringSliceVar(&m.scope, "in", mutation.Scope(), "directories and files to change")
 	flags.IntVar(&m.seeds, "seeds", 50, "number of seeds in the baseline; 0 leaves the simulator out")
 	flags.IntVar(&m.Tries, "tries", 10, "maximum number of seeds for each change")
-	flags.StringSliceVar(&m.tests, "tests", []string{"nodes", "client", "client/admin", "sim/raftlimits"},
+	flags.StringSliceVar(&m.tests, "tests", []string{"nodes", "client", "client/admin", "sim/raftcaveats"},
 		"packages whose tests run in addition to those of the changed packages")
 	flags.DurationVar(&m.TestTime, "test-time", 3*time.Second, "CPU time for the tests of a change's own package, and again for the others")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return a.mutate(cmd, m) }

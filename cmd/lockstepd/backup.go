@@ -20,7 +20,7 @@ import (
 	"lockstep/cmd/internal/render"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk/offline"
-	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/recovery"
 )
 
 func backupCommand(stdout, stderr io.Writer) *cobra.Command {
@@ -141,7 +141,7 @@ With -o json, "acl" has all permissions, quotas and revocations, as "lockstep ac
 }
 
 // readBackup reads and verifies a backup file. For a directory, it reads the newest backup there.
-func readBackup(file string) (saved backupfiles.Saved, s epoch.State, err error) {
+func readBackup(file string) (saved backupfiles.Saved, s recovery.State, err error) {
 	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
 		file, err = backupfiles.Newest(file)
 		if err != nil {
@@ -167,5 +167,5 @@ func readBackup(file string) (saved backupfiles.Saved, s epoch.State, err error)
 		return saved, s, fmt.Errorf("%s: %w", file, err)
 	}
 	saved = backupfiles.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
-	return saved, epoch.State{Engine: state, Index: h.Index, Term: h.Term, Saved: h.Saved}, nil
+	return saved, recovery.State{Engine: state, Index: h.Index, Term: h.Term, Saved: h.Saved}, nil
 }

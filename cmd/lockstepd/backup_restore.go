@@ -26,7 +26,7 @@ import (
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/offline"
-	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/recovery"
 	"lockstep/transport/certs"
 	"lockstep/transport/clocks/system"
 )
@@ -166,14 +166,14 @@ data directory. Then name the highest token that any resource has seen with --ab
 			}
 		}
 		state.Later, _ = auditlog.LastEntry(s.AuditDirectory())
-		begun, err := offline.Create(s.Data, state, epoch.Config{
+		begun, err := offline.Create(s.Data, state, recovery.Config{
 			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, KeepLeases: *keepLeases,
 			Rand: system.Rand(),
 		}, quiet)
 		if err != nil {
 			return offlineDirectoryError(err)
 		}
-		time.Sleep(time.Second) // another restore of this backup must get tokens of its own: see epoch.Next
+		time.Sleep(time.Second) // another restore of this backup must get tokens of its own: see recovery.Next
 		switch {
 		case table != nil:
 			defer notef(stderr, "the cluster belongs to federation %s, and SERVES NO PATH until you confirm its routes. "+
@@ -184,7 +184,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 		}
 		if *format != render.Table {
 			return render.Document(stdout, *format, struct {
-				epoch.Begun
+				recovery.Begun
 				Node      string        `json:"node"`
 				Directory string        `json:"directory"`
 				Backup    backup.Header `json:"backup"`
@@ -231,7 +231,7 @@ func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Lo
 }
 
 // restoredText says what has happened and what to do next.
-func restoredText(s *nodeconfig.Loaded, h backup.Header, begun epoch.Begun, keepLeases time.Duration, members map[string]string) string {
+func restoredText(s *nodeconfig.Loaded, h backup.Header, begun recovery.Begun, keepLeases time.Duration, members map[string]string) string {
 	text := fmt.Sprintf("Restored cluster %s on %s, as it was at %s, to %s.\nIt begins epoch %d with ID %s. Its first fencing token is %d.\n"+
 		"If a resource has seen a higher token, an earlier restore ran with a clock that was ahead. Then empty the directory, and\n"+
 		"restore again with --above-token and that token.\n"+
@@ -276,7 +276,7 @@ func offlineDirectoryError(err error) error {
 		next = ": stop the node first"
 	case errors.Is(err, fs.ErrNotExist):
 		next = ": no node has used it"
-	case errors.Is(err, epoch.ErrClock):
+	case errors.Is(err, recovery.ErrClock):
 		next = "; if the backup has the wrong time, use --above-token, with 1 if no lock was ever granted"
 	}
 	return fmt.Errorf("%w: %w%s", errDirectory, err, next)

@@ -23,8 +23,8 @@ import (
 	"lockstep/cmd/lockstepd/internal/livenodes"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/offline"
-	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/recovery"
 	"lockstep/transport/certs"
 	"lockstep/transport/clocks/system"
 )
@@ -80,7 +80,7 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, accep
 	quiet := slog.New(slog.DiscardHandler)
 	have, err := offline.Read(s.Data, quiet)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, epoch.ErrEmpty):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, recovery.ErrEmpty):
 		return coded(exitcode.Config, "recover: %s contains no cluster data: run this on a node whose disk survived", s.Data)
 	case errors.Is(err, disk.ErrLocked):
 		return fmt.Errorf("recover: %w: a node is running on it; "+
@@ -124,17 +124,17 @@ Nothing has been changed. To begin a new epoch with this data, on this node only
 `, configFlag(file))
 		return err
 	}
-	begun, old, err := offline.Renew(s.Data, epoch.Config{
+	begun, old, err := offline.Renew(s.Data, recovery.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: addressOf(s, have.End.Servers)},
 		Others: rivals, Now: time.Now(), KeepLeases: keepLeases, Rand: system.Rand(),
 	}, quiet)
-	if errors.Is(err, epoch.ErrClock) {
+	if errors.Is(err, recovery.ErrClock) {
 		return coded(exitcode.Config, "recover: %w", err)
 	}
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
-	time.Sleep(time.Second) // another recovery from the same data must get tokens of its own: see epoch.Next
+	time.Sleep(time.Second) // another recovery from the same data must get tokens of its own: see recovery.Next
 	_, err = fmt.Fprintf(out, `
 Cluster %s has begun epoch %d with the ID %s. Its first token is %d.
 The old data is in %s. Remove it when you do not need it any more.

@@ -19,7 +19,7 @@ var (
 // available are the packages that statements may use without an import.
 var available = map[string]string{
 	"admin": "lockstep/client/admin", "election": "lockstep/client/election", "errors": "errors", "fence": "lockstep/client/fence",
-	"fmt": "fmt", "probe": "lockstep/internal/probe", "time": "time",
+	"fmt": "fmt", "testprobe": "lockstep/internal/testprobe", "time": "time",
 	"cache": "lockstep/client/cache",
 	"once":  "lockstep/client/once", "schedule": "lockstep/client/once/schedule", "ratelimit": "lockstep/client/ratelimit",
 	"members": "lockstep/client/members", "strconv": "strconv",

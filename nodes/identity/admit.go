@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // Admit decides from a node's introduction whether the connection to it may be used. It returns nil
@@ -66,7 +66,7 @@ func (k *Keeper) returning(node string, intro *lockstepv1.Introduction) (about s
 	case find(members, node) == nil && newer > 0 && find(intro.GetMembers(), node) != nil:
 		return node, k.unknown(node)
 	case find(members, node) == nil:
-		probe.Reached(probe.IdentityExpelled)
+		testprobe.Reached(testprobe.IdentityExpelled)
 		return node, expelled(node, k.cfg.Cluster)
 	case newer < 0 && !mayHave(members, node, intro.GetDisk()):
 		return node, replaced(node, k.cfg.Cluster)
@@ -107,7 +107,7 @@ func (k *Keeper) checkEmptyDisk(node, disk string, members []*lockstepv1.DiskMem
 		case m.GetDisk() == disk, m.GetDisk() == "" && !m.GetVoter():
 			return nil
 		}
-		probe.Reached(probe.IdentityWiped)
+		testprobe.Reached(testprobe.IdentityWiped)
 		return wiped(node, k.cfg.Cluster)
 	}
 	return notAMember(node, k.cfg.Cluster, members)
@@ -130,7 +130,7 @@ func (k *Keeper) join(node string, intro *lockstepv1.Introduction) *lockstepv1.P
 	if k.ahead == nil || k.ahead.cluster != intro.GetClusterId() || find(k.ahead.members, node) == nil {
 		return notYet("%s joins cluster %q as soon as a majority of its voters says so, and not only %s", k.cfg.Node, k.cfg.Cluster, node)
 	}
-	probe.Reached(probe.IdentityJoined)
+	testprobe.Reached(testprobe.IdentityJoined)
 	k.record.Cluster = intro.GetClusterId()
 	save(k.deps.Raft, recordKey, k.record)
 	k.deps.Logger.Info("this node joins a cluster", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster, "through", node)

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/group/raftwire"
 )
 
@@ -144,7 +144,7 @@ func (k *Keeper) Confirm(node string, intro *lockstepv1.Introduction, witnesses 
 	if old == nil || old.alone && !next.alone || old.alone == next.alone && (joins || compare(next.end, old.end) > 0) {
 		k.ahead = &next
 		if !next.alone {
-			probe.Reached(probe.IdentityLearned)
+			testprobe.Reached(testprobe.IdentityLearned)
 			k.deps.Logger.Info("the members have changed while this node was away", "members", names(next.members))
 		}
 	}

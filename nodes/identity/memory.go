@@ -6,7 +6,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 func (m memory) message() *lockstepv1.DiskMemory {
@@ -35,7 +35,7 @@ func (k *Keeper) checkRollback(node string, m *lockstepv1.DiskMemory) {
 	default:
 		return
 	}
-	probe.Reached(probe.IdentityRolledBack)
+	testprobe.Reached(testprobe.IdentityRolledBack)
 	k.record.Outdated = fmt.Sprintf("%s; %s remembers that %s", copied(k.cfg.Node), node, lost)
 	save(k.deps.Raft, recordKey, k.record)
 	if k.ready {

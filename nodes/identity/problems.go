@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // pending is the code of problems that resolve themselves.
@@ -38,7 +38,7 @@ func copied(node string) string {
 
 // replaced reports that this disk has data of the cluster, but that another disk has replaced it.
 func replaced(node, cluster string) *lockstepv1.Problem {
-	probe.Reached(probe.IdentityReplaced)
+	testprobe.Reached(testprobe.IdentityReplaced)
 	return problem("%s runs on a disk that another one has replaced in cluster %q: start it with the data directory that it had last; "+
 		"if that one is lost, remove this one, start %s again, and run `lockstep members replace %s`", node, cluster, node, node)
 }
@@ -51,13 +51,13 @@ func expelled(node, cluster string) *lockstepv1.Problem {
 
 // unknown reports that a node says that it became a member while this one was away.
 func (k *Keeper) unknown(node string) *lockstepv1.Problem {
-	probe.Reached(probe.IdentityUnknown)
+	testprobe.Reached(testprobe.IdentityUnknown)
 	return notYet("%s does not know %s, and accepts it as soon as a majority of the voters says that it has become a member", k.cfg.Node, node)
 }
 
 // notAMember reports that the cluster is running and does not list the node as a member.
 func notAMember(node, cluster string, members []*lockstepv1.DiskMember) *lockstepv1.Problem {
-	probe.Reached(probe.IdentityNonMember)
+	testprobe.Reached(testprobe.IdentityNonMember)
 	return problem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
 		"to form another cluster, give it another name, and members that belong to none", node, cluster, names(members), node)
 }
@@ -72,7 +72,7 @@ func names(members []*lockstepv1.DiskMember) string {
 
 // foreign reports that the two disks belong to different clusters.
 func (k *Keeper) foreign(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
-	probe.Reached(probe.IdentityForeign)
+	testprobe.Reached(testprobe.IdentityForeign)
 	return problem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
 		"check the member lists, the addresses and the data directories; "+
 		"after a restore, all nodes except the restored one start with empty data directories",

@@ -5,9 +5,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/raftwire/memstore"
+	"lockstep/nodes/group/recovery"
 )
 
 // Backup returns a copy of the leader's disk, for Restore.
@@ -27,11 +27,11 @@ func (c *Cluster) Restore(backup *memstore.Store) {
 	<-c.clocks.Mono.After(2 * time.Second) // epochs are numbered by their second
 	if backup != nil {
 		first := c.Names()[0]
-		state, _, err := epoch.Read(storesOf(backup), c.config(first).Limits, logger())
+		state, _, err := recovery.Read(storesOf(backup), c.config(first).Limits, logger())
 		require.NoError(c.t, err)
 		state.Saved = c.clocks.Wall()
-		cfg := epoch.Config{Cluster: c.Name(), Node: first, Members: members, Now: state.Saved, Rand: c.rand}
-		_, err = epoch.Begin(storesOf(c.Store(first)), state, cfg)
+		cfg := recovery.Config{Cluster: c.Name(), Node: first, Members: members, Now: state.Saved, Rand: c.rand}
+		_, err = recovery.Begin(storesOf(c.Store(first)), state, cfg)
 		require.NoError(c.t, err)
 	}
 	for _, name := range c.Names() {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/peers"
 	"lockstep/transport"
 )
@@ -143,7 +143,7 @@ func (l *peerStream) run() {
 		l.asker.logger.Debug("peer RPC stream failed", "to", l.node, "reason", err)
 	}
 	for _, reply := range open {
-		probe.Reached(probe.PeerCallsLost)
+		testprobe.Reached(testprobe.PeerCallsLost)
 		reply(nil)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -78,7 +78,7 @@ func (l *link) wait(ctx context.Context, d time.Duration) bool {
 func (l *link) dial(ctx context.Context) error {
 	l.m.counts.dials.Add(1)
 	if l.m.cfg.Node > l.node {
-		probe.Reached(probe.PeersDialedTheLower)
+		testprobe.Reached(testprobe.PeersDialedTheLower)
 	}
 	l.mu.Lock()
 	address := l.address

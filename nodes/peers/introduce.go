@@ -9,7 +9,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -174,7 +174,7 @@ func (l *link) checkDuplicate(ctx context.Context, from transport.Peer, intro *l
 			"nobody answers at %s with this disk, where %s should be: %s waits a few seconds for another process of it",
 			address, l.node, l.m.cfg.Node)
 	case found.GetDisk() == intro.GetDisk() && found.GetProcess() != intro.GetProcess():
-		probe.Reached(probe.PeersFoundACopy)
+		testprobe.Reached(testprobe.PeersFoundACopy)
 		if report := l.m.deps.SecondProcess; report != nil {
 			report(l.node, intro.GetProcess(), hostOf(from))
 		}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/transport"
 )
 
@@ -81,10 +81,10 @@ func (l *link) replace(conn transport.Conn, dialedByLower bool, now time.Time) (
 		// Within dialTimeout, both sides may have dialed at once. Later, the other side dials only
 		// if it has lost the old connection.
 		if l.byLower && !dialedByLower && now.Sub(l.since) < dialTimeout {
-			probe.Reached(probe.PeersBothDialed)
+			testprobe.Reached(testprobe.PeersBothDialed)
 			return nil, false
 		}
-		probe.Reached(probe.PeersReplacedAConnection)
+		testprobe.Reached(testprobe.PeersReplacedAConnection)
 		old = l.conn
 	}
 	l.conn = conn

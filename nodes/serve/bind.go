@@ -6,7 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/fairshare"
 	"lockstep/nodes/protoconv"
 )
@@ -37,7 +37,7 @@ func bindSession(q *request) {
 			return
 		}
 		if rejected := q.tryBind(); rejected != nil {
-			probe.Reached(probe.ServeSessionWasGone)
+			testprobe.Reached(testprobe.ServeSessionWasGone)
 			q.reject(rejected)
 		}
 	})

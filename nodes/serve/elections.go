@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/group/leadership"
 )
 
@@ -25,7 +25,7 @@ func (s *Server) leading(ctx context.Context) *leadership.Leadership {
 		node, _ := s.raft.Leader()
 		switch {
 		case node == s.id.Node:
-			probe.Reached(probe.ServeBecomingLeader)
+			testprobe.Reached(testprobe.ServeBecomingLeader)
 		case node != "", s.cluster.NotReadyReason() != "":
 			return nil // relay the request, or tell the client what this node waits for
 		}
@@ -72,7 +72,7 @@ const drainTimeout = 50 * time.Millisecond
 func (c *Caller) endWithLeadership(t *leadership.Leadership) {
 	if c.stopLeadershipWatch == nil {
 		c.stopLeadershipWatch = t.AfterEnd(func() {
-			probe.Reached(probe.ServeStreamsOfALeadershipEnded)
+			testprobe.Reached(testprobe.ServeStreamsOfALeadershipEnded)
 			c.server.clocks.Mono.AfterFunc(drainTimeout, func() { c.out.end(errLeadershipOver) })
 		})
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // proofTimeout bounds an attempt to prove how fresh this node's state is.
@@ -115,10 +115,10 @@ func (s *Server) ageWithin(ctx context.Context, bound time.Duration) (time.Durat
 	age, known = s.age()
 	switch {
 	case known && age <= bound:
-		probe.Reached(probe.ServeProvedToBeFresh)
+		testprobe.Reached(testprobe.ServeProvedToBeFresh)
 		return age, nil
 	case known:
-		probe.Reached(probe.ServeTooStale)
+		testprobe.Reached(testprobe.ServeTooStale)
 		return 0, tooStale(fmt.Sprintf("the state of %s may be %s old, and %s", s.id.Node, age.Round(time.Millisecond), problem))
 	default:
 		return 0, tooStale(fmt.Sprintf("%s cannot tell how old its state is: %s", s.id.Node, problem))

@@ -8,7 +8,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // The leader queues a poller's failed SET NX for up to 50 ms, and proposes a release together with the first queued SET.
@@ -95,7 +95,7 @@ func (queue *keyQueue) handOff(k *engine.KeyChange, successors []*keyChange) []*
 	if k.Action != engine.KeyDelete || len(queue.attempts) == 0 {
 		return successors
 	}
-	probe.Reached(probe.ServeHandedOffAKey)
+	testprobe.Reached(testprobe.ServeHandedOffAKey)
 	queue.inFlight = queue.attempts[0]
 	queue.attempts[0] = nil
 	queue.attempts = queue.attempts[1:]

@@ -7,7 +7,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/protoconv"
 )
 
@@ -120,7 +120,7 @@ func (c *Caller) respond(header *engine.Request, result engine.Result) {
 			q.noteIfForbidden(rejected)
 		}
 	} else {
-		probe.Reached(probe.ServeAnsweredUnasked)
+		testprobe.Reached(testprobe.ServeAnsweredUnasked)
 	}
 	c.sendInOrder(f)
 }

@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/protoconv"
@@ -36,7 +36,7 @@ func (p *pushes) add(id engine.SessionID, c *Caller) {
 	}
 	if before := p.receivers[id]; before != nil && before.Caller != c {
 		// Usually the client has abandoned the old caller, but this may also be a late request from an earlier connection.
-		probe.Reached(probe.ServeMovedASession)
+		testprobe.Reached(testprobe.ServeMovedASession)
 		before.interrupt(id)
 	}
 	p.forget(id)

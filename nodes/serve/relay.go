@@ -8,7 +8,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/fairshare"
 	"lockstep/nodes/peers"
 	"lockstep/transport"
@@ -115,7 +115,7 @@ func (c *Caller) copyResponses(r *relay) {
 	defer func() {
 		// The next leader does not know the bindings of this one. The client has to present its
 		// secrets again, and so learns where its events resume.
-		probe.Reached(probe.ServeRelayEnded)
+		testprobe.Reached(testprobe.ServeRelayEnded)
 		if c.out.Err() == nil {
 			c.out.end(errRelayEnded)
 		}

@@ -7,7 +7,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/spans"
 	"lockstep/transport"
@@ -198,7 +198,7 @@ func (q *request) authorize(arrived time.Time) (ok bool) {
 	}
 	if q.row.who == ownSession || q.command != nil && engine.RequestOf(q.command) != nil {
 		if !q.conn.isBound(q.leadership, q.session) {
-			probe.Reached(probe.ServeNotBound)
+			testprobe.Reached(testprobe.ServeNotBound)
 			q.fail(notBound(uint64(q.session)))
 			return false
 		}

@@ -28,7 +28,7 @@ var (
 	// notProduct matches tests and their helpers.
 	notProduct = regexp.MustCompile(`_test\.go$|(test|testdata|memstore)/`)
 	// logging matches the functions that only report. Dropping them would lower the shares, and show nothing.
-	logging = regexp.MustCompile(`^probe\.|(?i:log|logger)(\(\))?\.(Debug|Info|Warn|Error|Log)\w*$`)
+	logging = regexp.MustCompile(`^testprobe\.|(?i:log|logger)(\(\))?\.(Debug|Info|Warn|Error|Log)\w*$`)
 	// locking matches the functions of mutexes. Dropping one of a pair fails at once, which would raise the shares.
 	locking = regexp.MustCompile(`\.R?(Lock|Unlock)$`)
 	// errorCheck matches the comparison of an error with nil.

@@ -13,10 +13,10 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/chaos/limits"
+	"lockstep/chaos/tinylimits"
 )
 
-// WeaveLimits extends an overlay so that functions read a variable of package tunable in place of each constant of package limits.
+// WeaveLimits extends an overlay so that functions read a variable of package tunable in place of each constant of package tinylimits.
 // The constants stay, for declarations and tests. It writes its files to out, and returns an error if no function uses one of them.
 // It also lets the simulator track some objects.
 func (o Overlay) WeaveLimits(root, out string) error {
@@ -25,7 +25,7 @@ func (o Overlay) WeaveLimits(root, out string) error {
 		o.Replace[filepath.Join(root, file)] = at
 		return os.WriteFile(at, text, 0o644)
 	}
-	for _, b := range limits.All {
+	for _, b := range tinylimits.All {
 		if b.Configured {
 			continue
 		}
@@ -36,7 +36,7 @@ func (o Overlay) WeaveLimits(root, out string) error {
 	return weaveTracking(o, root, write)
 }
 
-func weaveLimit(o Overlay, root string, b limits.Limit, write func(file string, text []byte) error) error {
+func weaveLimit(o Overlay, root string, b tinylimits.Limit, write func(file string, text []byte) error) error {
 	files, _ := filepath.Glob(filepath.Join(root, b.Package, "*.go")) // the pattern is valid
 	used := false
 	for _, file := range files {
@@ -61,7 +61,7 @@ func weaveLimit(o Overlay, root string, b limits.Limit, write func(file string, 
 		}
 	}
 	if !used {
-		return fmt.Errorf("no function of %s uses it; adapt chaos/limits to the code", b.Package)
+		return fmt.Errorf("no function of %s uses it; adapt chaos/tinylimits to the code", b.Package)
 	}
 	const declaration = "package %s\n\nimport \"lockstep/sim/tunable\"\n\nvar tunable_%s = tunable.New(%q, %[2]s)\n"
 	return write(path.Join(b.Package, "tunable_"+b.Name+".go"), fmt.Appendf(nil, declaration, path.Base(b.Package), b.Name, b))

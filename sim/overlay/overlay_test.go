@@ -25,5 +25,5 @@ func TestRuntimeTableIsFoundOrSaidToBeMissing(t *testing.T) {
 
 func TestBoundsMatchTheCode(t *testing.T) {
 	require.NoError(t, New().WeaveLimits("../..", t.TempDir()))
-	require.ErrorContains(t, New().WeaveLimits(t.TempDir(), t.TempDir()), "adapt chaos/limits")
+	require.ErrorContains(t, New().WeaveLimits(t.TempDir(), t.TempDir()), "adapt chaos/tinylimits")
 }

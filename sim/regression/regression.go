@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"lockstep/chaos/plan"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // Plan is a stored plan.
@@ -77,7 +77,7 @@ func Parse(name, text string) (Plan, error) {
 }
 
 func (p *Plan) reaches(name string) error {
-	if !slices.ContainsFunc(probe.AllCoverage(), func(m probe.Mark) bool { return m.String() == name }) {
+	if !slices.ContainsFunc(testprobe.AllCoverage(), func(m testprobe.Mark) bool { return m.String() == name }) {
 		return fmt.Errorf("%w %q; lockstep-sim marks lists them", ErrUnknownMark, name)
 	}
 	p.Marks = append(p.Marks, name)

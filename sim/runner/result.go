@@ -2,7 +2,7 @@ package runner
 
 import (
 	"lockstep/chaos/nemesis"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/sim/monitors"
 )
 
@@ -11,9 +11,9 @@ const ResultWord = "result"
 
 // RunResult is what a run reports apart from its history.
 type RunResult struct {
-	World    nemesis.Outcome `json:"world"`
-	Monitors monitors.Report `json:"inside"`
-	Marks    []probe.Count   `json:"marks,omitempty"`
+	World    nemesis.Outcome   `json:"world"`
+	Monitors monitors.Report   `json:"inside"`
+	Marks    []testprobe.Count `json:"marks,omitempty"`
 	// Broken is the reason why the run itself broke. It is not an oracle's verdict.
 	Broken string `json:"broken,omitempty"`
 }

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"lockstep/chaos/plan"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/linearizability/history"
 	"lockstep/sim/clock"
 	"lockstep/sim/monitors"
@@ -52,7 +52,7 @@ func Run(d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := probe.Activate(words(*plant)...); err != nil {
+	if err := testprobe.Activate(words(*plant)...); err != nil {
 		return err
 	}
 	out := bufio.NewWriterSize(d.History, buffer)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/chaos/nemesis"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // errEndless means that the run exceeded the latest time at which its plan could have ended.
@@ -44,7 +44,7 @@ func simulate(w runner, latest time.Duration, log io.Writer) RunResult {
 			errEndless, latest)
 		dumpStacks(log)
 	}
-	r := RunResult{World: e.Outcome, Marks: probe.Coverage()}
+	r := RunResult{World: e.Outcome, Marks: testprobe.Coverage()}
 	if e.err != nil {
 		r.Broken = e.err.Error()
 	}

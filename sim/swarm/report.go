@@ -9,7 +9,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/sim/checker"
 )
 
@@ -96,7 +96,7 @@ func newReport(cfg Config) *Report {
 	if !cfg.Brief && cfg.MinRuns == 0 {
 		r.Planned = len(cfg.Seeds)
 	}
-	for _, m := range probe.AllCoverage() {
+	for _, m := range testprobe.AllCoverage() {
 		r.marks[m.String()] = &MarkTally{Mark: m.String()}
 	}
 	return r

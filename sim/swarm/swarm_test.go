@@ -22,8 +22,8 @@ import (
 
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/plan"
-	"lockstep/internal/probe"
 	"lockstep/internal/testenv"
+	"lockstep/internal/testprobe"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
 	"lockstep/sim/checker"
@@ -62,8 +62,8 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*c
 		j.Oracles[o] = oracle.Assessment{Checks: 7}
 	}
 	j.Oracles[history.OracleReferenceModel] = oracle.Assessment{Checks: 7, Took: 20 * time.Millisecond}
-	for _, m := range probe.AllCoverage() {
-		j.Result.Marks = append(j.Result.Marks, probe.Count{Mark: m.String(), Times: 3})
+	for _, m := range testprobe.AllCoverage() {
+		j.Result.Marks = append(j.Result.Marks, testprobe.Count{Mark: m.String(), Times: 3})
 	}
 	j.Result.Monitors.Rules = map[string]uint64{}
 	for _, rule := range monitors.Rules() {
@@ -118,7 +118,7 @@ func TestEverySeedIsPlayedAndSomeTwice(t *testing.T) {
 		Oracle: history.OracleReferenceModel, Checks: 140, Took: 400 * time.Millisecond,
 		Slowest: 20 * time.Millisecond, SlowestSeed: wit.SlowestSeed,
 	}, wit)
-	require.Len(t, r.Marks, len(probe.AllCoverage()))
+	require.Len(t, r.Marks, len(testprobe.AllCoverage()))
 	assert.Equal(t, MarkTally{r.Marks[0].Mark, 20, 60}, r.Marks[0])
 	assert.Empty(t, r.Unreached())
 	assert.Equal(t, 20, strings.Count(out, "seed="))
@@ -277,7 +277,7 @@ func TestGates(t *testing.T) {
 	}
 	unmarked := func(j *checker.Result, _ int) { j.Result.Marks[0].Times = 0 }
 	idle := func(j *checker.Result, _ int) { delete(j.Oracles, history.OracleWatches) }
-	first := probe.AllCoverage()[0].String()
+	first := testprobe.AllCoverage()[0].String()
 	chance, coverage := Config{Gates: true}, Config{Coverage: true}
 	budget := Config{Coverage: true, MinRuns: 20}
 	for _, c := range []struct {
@@ -302,7 +302,7 @@ func TestGates(t *testing.T) {
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
 		{
 			"a guest without marks", coverage, 60, func(j *checker.Result, _ int) { j.Result.Marks = nil },
-			fmt.Sprintf("%d marks were not reached", len(probe.AllCoverage())),
+			fmt.Sprintf("%d marks were not reached", len(testprobe.AllCoverage())),
 		},
 		{"an oracle is not covered", coverage, 60, idle, "watches compared nothing in 60 runs"},
 		{"a disabled oracle", Config{Coverage: true, MinRuns: 20, Recipe: Recipe{Disabled: []string{history.OracleWatches}}}, 2000, idle, ""},

@@ -7,9 +7,9 @@ import (
 	"net"
 	"runtime"
 
-	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
 	"lockstep/chaos/random"
+	"lockstep/chaos/trafficlog"
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/linearizability/history"
@@ -135,7 +135,7 @@ func (c *process) open(
 		Clocks:   c.clocks.Clocks(g),
 		Rand:     random.New(w.plan.Seed, random.ForClients, c.number<<16+2*incarnation+1),
 		Logger:   slog.New(g.Handler(w.deps.Logger.Handler())).With("client", c.name),
-		Observer: capture.New(c.name, incarnation, w.deps.Record, w.Now),
+		Observer: trafficlog.New(c.name, incarnation, w.deps.Record, w.Now),
 	})
 }
 

@@ -8,7 +8,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
-	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/recovery"
 	"lockstep/nodes/group/replica"
 	"lockstep/sim/historyconv"
 )
@@ -63,7 +63,7 @@ func (w *World) MayRestore(r fault.Restoration) bool {
 }
 
 // earlierState returns the state of the last backup that is old enough, or of the first. The caller holds world.mu.
-func (w *World) earlierState(r *fault.Restoration) (epoch.State, error) {
+func (w *World) earlierState(r *fault.Restoration) (recovery.State, error) {
 	chosen := w.backups[0]
 	for _, b := range w.backups {
 		if b.at <= w.Now()-r.Age {
@@ -73,10 +73,10 @@ func (w *World) earlierState(r *fault.Restoration) (epoch.State, error) {
 	w.loseLog(chosen.Loss)
 	var file bytes.Buffer
 	if err := chosen.view.WriteSnapshot(&file); err != nil {
-		return epoch.State{}, err
+		return recovery.State{}, err
 	}
 	e, err := engine.Restore(&file, engine.Config{Epoch: chosen.epoch, Limits: engineLimits(w.plan.Settings)})
-	return epoch.State{Engine: e, Index: chosen.Index, Term: chosen.term, Saved: chosen.saved}, err
+	return recovery.State{Engine: e, Index: chosen.Index, Term: chosen.term, Saved: chosen.saved}, err
 }
 
 // loseLog lets the cluster begin another log. The caller holds world.mu.

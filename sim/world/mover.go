@@ -10,9 +10,9 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/api/routes"
-	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
 	"lockstep/chaos/random"
+	"lockstep/chaos/trafficlog"
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/client/admin/federation"
@@ -148,7 +148,7 @@ func (w *World) startMover(m *mover) (client.Deps, error) {
 		Clocks:   at.clocks.Clocks(g),
 		Rand:     random.New(w.plan.Seed, random.ForClients, uint64(operators+1+i)<<16+at.incarnation),
 		Logger:   slog.New(g.Handler(w.deps.Logger.Handler())).With("mover", at.name),
-		Observer: capture.New(at.name, at.incarnation, m, w.Now),
+		Observer: trafficlog.New(at.name, at.incarnation, m, w.Now),
 	}, nil
 }
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 
-	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
 	"lockstep/chaos/random"
+	"lockstep/chaos/trafficlog"
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/client/admin"
@@ -58,7 +58,7 @@ func (w *World) operate(ctx context.Context, observed bool) (*client.Client, fun
 		Rand: random.New(w.plan.Seed, random.ForClients, operators<<16+incarnation),
 	}
 	if observed {
-		deps.Observer = capture.New(w.operator.name, incarnation, w.deps.Record, w.Now)
+		deps.Observer = trafficlog.New(w.operator.name, incarnation, w.deps.Record, w.Now)
 	}
 	c, err := client.New(ctx, cfg, deps)
 	if err != nil {

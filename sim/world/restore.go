@@ -11,8 +11,8 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
-	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/recovery"
 	"lockstep/nodes/group/replica"
 	"lockstep/sim/disk"
 	"lockstep/sim/monitors/serving"
@@ -114,18 +114,18 @@ const offlineDisks = 1 << 32
 // newestState returns the newest state that one of the nodes has on its disk. It records the entries that no node
 // has applied. They may not have been committed before, but the new epoch begins with them. The caller
 // holds world.mu.
-func (w *World) newestState(r *fault.Restoration) (epoch.State, error) {
-	var newest epoch.State
+func (w *World) newestState(r *fault.Restoration) (recovery.State, error) {
+	var newest recovery.State
 	var has disk.Contents
 	for _, name := range r.From {
 		n, err := w.node(name)
 		if err != nil {
-			return epoch.State{}, err
+			return recovery.State{}, err
 		}
 		contents := n.disk.Copy()
 		_, err = w.offline(contents, func(stores raftwire.Stores) error {
-			s, _, err := epoch.Read(stores, engineLimits(w.plan.Settings), w.deps.Logger)
-			if errors.Is(err, epoch.ErrEmpty) {
+			s, _, err := recovery.Read(stores, engineLimits(w.plan.Settings), w.deps.Logger)
+			if errors.Is(err, recovery.ErrEmpty) {
 				if name == r.Forgotten { // it would join the new cluster, and nobody would have a reason to erase it later
 					r.Forgotten = ""
 				}
@@ -138,11 +138,11 @@ func (w *World) newestState(r *fault.Restoration) (epoch.State, error) {
 			return err
 		})
 		if err != nil {
-			return epoch.State{}, err
+			return recovery.State{}, err
 		}
 	}
 	if newest.Engine == nil {
-		return epoch.State{}, epoch.ErrEmpty
+		return recovery.State{}, recovery.ErrEmpty
 	}
 	w.backup, w.saved = has, newest.Saved
 	_, err := w.offline(has, w.recordRest)
@@ -184,9 +184,9 @@ func (rest) Restored(*engine.Engine) {}
 // restoreAgain returns the disk contents with which an intruder begins an epoch from the last backup. The caller holds
 // world.mu.
 func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
-	var state epoch.State
+	var state recovery.State
 	_, err := w.offline(w.backup, func(stores raftwire.Stores) (err error) {
-		state, _, err = epoch.Read(stores, engineLimits(w.plan.Settings), w.deps.Logger)
+		state, _, err = recovery.Read(stores, engineLimits(w.plan.Settings), w.deps.Logger)
 		return err
 	})
 	if err != nil {
@@ -201,16 +201,16 @@ func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
 
 // newEpochDisk returns the disk contents with which a node begins the next epoch. members maps nodes to their addresses. The
 // caller holds world.mu.
-func (w *World) newEpochDisk(n *node, s epoch.State, members map[string]string) (first disk.Contents, begun epoch.Begun, err error) {
-	cfg := epoch.Config{
+func (w *World) newEpochDisk(n *node, s recovery.State, members map[string]string) (first disk.Contents, begun recovery.Begun, err error) {
+	cfg := recovery.Config{
 		Cluster: w.name, Node: n.id, Members: members, Now: n.wall(), KeepLeases: keepLeases,
 		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+uint64(w.Now())+s.Index),
 	}
-	if _, err := epoch.Next(s, cfg.Now, 0); errors.Is(err, epoch.ErrClock) {
+	if _, err := recovery.Next(s, cfg.Now, 0); errors.Is(err, recovery.ErrClock) {
 		cfg.AboveToken = max(1, uint64(s.Engine.LastToken())) // the operator does not trust the clocks; 0 would mean no token
 	}
 	first, err = w.offline(disk.Contents{}, func(stores raftwire.Stores) (err error) {
-		begun, err = epoch.Begin(stores, s, cfg)
+		begun, err = recovery.Begin(stores, s, cfg)
 		return err
 	})
 	return first, begun, err

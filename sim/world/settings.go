@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/limits"
 	"lockstep/chaos/plan"
+	"lockstep/chaos/tinylimits"
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/engine"
@@ -39,8 +39,8 @@ func (w *World) address(node string) string {
 }
 
 // lowerConstants gives the constants among the bounds their values. It resets the values of those that this build cannot change.
-func lowerConstants(values *limits.Values) {
-	for i, b := range limits.All {
+func lowerConstants(values *tinylimits.Values) {
+	for i, b := range tinylimits.All {
 		if values[i] != 0 && !b.Configured && !tunable.Set(b.String(), values[i]) {
 			values[i] = 0
 		}

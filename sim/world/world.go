@@ -18,7 +18,7 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/linearizability/history"
 	"lockstep/nodes/splitbrain"
 	"lockstep/sim/clock"
@@ -142,7 +142,7 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		targets = append(targets, c.clusters[i])
 	}
 	c.nemesis = nemesis.New(p, targets[0], c.record, targets[1:]...)
-	probe.Listen(probe.ConfirmAsked, func() { c.nemesis.Happened(fault.EventQuorumCheck, "") })
+	testprobe.Listen(testprobe.ConfirmAsked, func() { c.nemesis.Happened(fault.EventQuorumCheck, "") })
 	return c.clusters[0], c.clusters[0].addOthers()
 }
 

@@ -15,7 +15,7 @@ type mapping struct {
 	own []field
 	// slices means that repeated fields are slices, and the struct is not comparable. Otherwise they are Lists.
 	slices bool
-	// unobserved means that package capture meets no such message.
+	// unobserved means that package trafficlog meets no such message.
 	unobserved bool
 }
 
@@ -141,7 +141,7 @@ func fieldsOf(m protoreflect.MessageDescriptor, from string, asSlices bool) (fie
 	return fields
 }
 
-// typeOf returns the type of a field or of its elements in package history, and what converts to it in package capture.
+// typeOf returns the type of a field or of its elements in package history, and what converts to it in package trafficlog.
 func typeOf(f protoreflect.FieldDescriptor) (typ, convert string) {
 	switch {
 	case f.Message() != nil:

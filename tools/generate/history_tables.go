@@ -98,7 +98,7 @@ var omitted = []string{
 	// Secrets.
 	"OpenSession.secret", "BindSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",
 	"ChangeKeys.secret",
-	// Package capture joins these into Command.Hierarchy.
+	// Package trafficlog joins these into Command.Hierarchy.
 	"SetRules.hierarchy", "SetRules.remove",
 	// What only one node knows, which does not follow from the log.
 	"Problem.leader", "SessionInfo.heard_ns", "SessionInfo.requests_per_second", "SessionInfo.address", "Event.clock_ns",

@@ -10,7 +10,7 @@
 //	//lockstep:copy F(A) B    the function F copies the fields of A to those of B with the same names (copies.go)
 //	//lockstep:also ...       continues a line that begins with //lockstep:copy
 //
-// The types of package history follow from the messages of lockstep.v1, and so do the functions with which package capture
+// The types of package history follow from the messages of lockstep.v1, and so do the functions with which package trafficlog
 // fills them. A history does not hold the messages themselves, because the model and the oracles compare values with ==,
 // and because the service's own commands have no message. history_tables.go lists the exceptions.
 //
@@ -84,7 +84,7 @@ func generate(root string) (map[string][]byte, error) {
 
 	g.histories()
 	add("linearizability/history", `"fmt"; "time"`, &g.history)
-	add("chaos/capture", `"time"; lockstepv1 "lockstep/api/lockstep/v1"; "lockstep/linearizability/history"`, &g.observe)
+	add("chaos/trafficlog", `"time"; lockstepv1 "lockstep/api/lockstep/v1"; "lockstep/linearizability/history"`, &g.observe)
 
 	engine := g.load("lockstep/engine")
 	wire := g.load("lockstep/nodes/protoconv")

@@ -38,15 +38,15 @@ var rules = []rule{
 	{"api", []string{}, "every package may import the protocol, so it imports none"},
 	{"api/routes", []string{"api/lockpath"}, "clients and engines share the table of routes, so it imports neither"},
 
-	{"engine", []string{"api/lockpath", "api/routes", "engine/...", "internal/probe"}, "the engine is a pure function of its log"},
+	{"engine", []string{"api/lockpath", "api/routes", "engine/...", "internal/testprobe"}, "the engine is a pure function of its log"},
 
 	{"transport", []string{
-		"api/...", "internal/probe", "internal/ratelimit", "transport/...",
+		"api/...", "internal/testprobe", "internal/ratelimit", "transport/...",
 	}, "transport carries bytes and knows nothing of locks or servers"},
 	{"transport/certs/pki", []string{"internal/configfile", "transport/certs"}, "it keeps certificates in files"},
 
 	{"nodes", []string{
-		"api/...", "engine/...", "internal/probe", "nodes/...", "transport/...",
+		"api/...", "engine/...", "internal/testprobe", "nodes/...", "transport/...",
 	}, "a server needs no client, and nothing imports a command"},
 	{"nodes/audit", []string{
 		"api/...", "engine/...", "internal/ratelimit", "nodes/fairshare", "nodes/group/replica",
@@ -54,49 +54,49 @@ var rules = []rule{
 	{"nodes/audit/auditlog", []string{"internal/ratelimit", "nodes/audit", "nodes/disk"}, "it stores audit records in files"},
 	{"nodes/backup", []string{"engine/...", "internal/ratelimit", "nodes/snapshotfile"}, "a file format knows no servers"},
 	{"nodes/disk", []string{
-		"internal/configfile", "internal/probe", "nodes/disk/...", "nodes/group/raftwire", "transport/...",
+		"internal/configfile", "internal/testprobe", "nodes/disk/...", "nodes/group/raftwire", "transport/...",
 	}, "stores hold bytes for raftwire"},
 	{"nodes/disk/offline", []string{
-		"engine/...", "nodes/disk", "nodes/group/epoch", "nodes/group/raftwire",
+		"engine/...", "nodes/disk", "nodes/group/recovery", "nodes/group/raftwire",
 	}, "it begins epochs in the directories of stopped nodes"},
 	{"nodes/fairshare", []string{"internal/ratelimit"}, "it counts what clients use, whatever that is"},
-	{"nodes/group/detector", []string{"api/...", "internal/probe"}, "it asks nodes through functions that are injected"},
-	{"nodes/group/epoch", []string{
+	{"nodes/group/detector", []string{"api/...", "internal/testprobe"}, "it asks nodes through functions that are injected"},
+	{"nodes/group/recovery", []string{
 		"engine/...", "nodes/group/raftwire", "nodes/group/replica", "nodes/identity",
 	}, "it writes the first state of an epoch to stores that are injected"},
-	{"nodes/group/expiry", []string{"engine/...", "internal/probe"}, "silence is arithmetic on clocks that are injected"},
+	{"nodes/group/expiry", []string{"engine/...", "internal/testprobe"}, "silence is arithmetic on clocks that are injected"},
 	{"nodes/group/leadership", []string{
-		"engine/...", "internal/probe", "nodes/group/expiry", "nodes/group/propose", "nodes/group/quorum",
+		"engine/...", "internal/testprobe", "nodes/group/expiry", "nodes/group/propose", "nodes/group/quorum",
 		"nodes/group/raftwire", "nodes/group/replica", "transport/...",
 	}, "it holds everything that ends with a term"},
 	{"nodes/group/propose", []string{
-		"engine/...", "internal/probe", "nodes/fairshare", "nodes/group/raftwire", "nodes/group/replica",
+		"engine/...", "internal/testprobe", "nodes/fairshare", "nodes/group/raftwire", "nodes/group/replica",
 	}, "it turns commands into log entries"},
-	{"nodes/group/quorum", []string{"internal/probe"}, "a quorum check needs responses of voters, not Raft itself"},
+	{"nodes/group/quorum", []string{"internal/testprobe"}, "a quorum check needs responses of voters, not Raft itself"},
 	{"nodes/group/raftwire", []string{
-		"api/...", "internal/probe", "nodes/group/raftwire/...", "nodes/peers", "nodes/snapshotfile", "transport/...",
+		"api/...", "internal/testprobe", "nodes/group/raftwire/...", "nodes/peers", "nodes/snapshotfile", "transport/...",
 	}, "only raftwire knows hashicorp/raft, and it knows nothing of locks"},
-	{"nodes/group/replica", []string{"engine/...", "internal/probe", "nodes/group/raftwire"}, "it applies the log to the engine"},
+	{"nodes/group/replica", []string{"engine/...", "internal/testprobe", "nodes/group/raftwire"}, "it applies the log to the engine"},
 	{"nodes/group/watch", []string{
-		"api/...", "engine/...", "internal/probe", "internal/ratelimit", "nodes/fairshare", "nodes/group/replica",
+		"api/...", "engine/...", "internal/testprobe", "internal/ratelimit", "nodes/fairshare", "nodes/group/replica",
 		"nodes/protoconv", "transport/...",
 	}, "watches need applied entries only"},
 	{"nodes/identity", []string{
-		"api/...", "internal/probe", "nodes/group/raftwire", "nodes/splitbrain",
+		"api/...", "internal/testprobe", "nodes/group/raftwire", "nodes/splitbrain",
 	}, "it decides which nodes belong to one cluster, before Raft starts"},
 	{"nodes/inspect/attempts", []string{"engine", "engine/mode", "nodes/fairshare"}, "it counts rejections that are injected"},
 	{"nodes/inspect/describe", []string{"api/...", "engine", "internal/prose"}, "it turns facts into sentences"},
 	{"nodes/inspect/search", []string{"api/...", "engine", "nodes/inspect/attempts"}, "it searches a view, and knows no connections"},
 	{"nodes/nodestest", []string{"api/...", "engine/...", "nodes/...", "transport/..."}, "it runs whole nodes, for tests"},
 	{"nodes/peerrpc", []string{
-		"api/...", "internal/probe", "nodes/peers", "transport/...",
+		"api/...", "internal/testprobe", "nodes/peers", "transport/...",
 	}, "it sends requests over connections between nodes"},
 	{"nodes/peers", []string{
-		"api/...", "internal/probe", "internal/ratelimit", "nodes/fairshare", "transport/...",
+		"api/...", "internal/testprobe", "internal/ratelimit", "nodes/fairshare", "transport/...",
 	}, "connections between nodes know nothing of what they carry"},
 	{"nodes/protoconv", []string{"api/...", "engine/...", "transport/..."}, "it translates between the protocol and the engine"},
 	{"nodes/serve", []string{
-		"api/...", "engine/...", "internal/diagnosis", "internal/probe", "internal/ratelimit", "nodes/audit",
+		"api/...", "engine/...", "internal/diagnosis", "internal/testprobe", "internal/ratelimit", "nodes/audit",
 		"nodes/backup", "nodes/fairshare", "nodes/group/expiry", "nodes/group/leadership", "nodes/group/propose",
 		"nodes/group/quorum", "nodes/group/raftwire", "nodes/group/replica", "nodes/inspect/attempts",
 		"nodes/inspect/describe", "nodes/inspect/search", "nodes/peerrpc", "nodes/peers", "nodes/protoconv", "nodes/spans",
@@ -113,7 +113,7 @@ var rules = []rule{
 		"api/...", "engine", "engine/logtime", "gateway/webui", "internal/ratelimit", "internal/tracecontext",
 		"nodes/group/watch", "nodes/serve", "transport", "transport/certs", "transport/password",
 	}, "a gateway translates for Handle, and reaches neither the log nor a socket"},
-	{"gateway/loopback", []string{"api/...", "gateway/webui", "transport/certs"}, "it relays, and reads only routes"},
+	{"gateway/uiproxy", []string{"api/...", "gateway/webui", "transport/certs"}, "it relays, and reads only routes"},
 	{"gateway/redis", []string{
 		"api/...", "engine", "gateway/redis/lua", "nodes/fairshare", "nodes/serve", "transport", "transport/certs",
 		"transport/clocks",
@@ -123,7 +123,7 @@ var rules = []rule{
 
 	{"client", []string{
 		"api/...", "client/...", "internal/clientconfig", "internal/clienthooks", "internal/configfile", "internal/logpos",
-		"internal/probe", "internal/tracecontext", "transport/...",
+		"internal/testprobe", "internal/tracecontext", "transport/...",
 	}, "a client sees the service through its protocol only"},
 	{"client/clienttest", []string{
 		"api/routes", "client/...", "engine/...", "nodes/...", "transport/...",
@@ -150,20 +150,20 @@ var rules = []rule{
 		"api/...", "chaos/...", "client/...", "internal/...", "linearizability/...", "transport/...",
 	}, "clients and their recorders need no server"},
 	{"chaos/fault", []string{"chaos/planfield", "chaos/random"}, "faults reach the cluster through an interface, and know no plan"},
-	{"chaos/limits", []string{}, "it only names limits"},
+	{"chaos/tinylimits", []string{}, "it only names limits"},
 	{"chaos/nemesis", []string{
 		"chaos/fault", "chaos/plan", "chaos/random", "linearizability/history",
 	}, "it injects the faults of a plan, whatever the target is"},
-	{"chaos/plan", []string{"chaos/fault", "chaos/limits", "chaos/planfield", "chaos/random"}, "a plan only says what happens"},
+	{"chaos/plan", []string{"chaos/fault", "chaos/tinylimits", "chaos/planfield", "chaos/random"}, "a plan only says what happens"},
 	{"chaos/planfield", []string{"chaos/random"}, "it prints and parses values of any meaning"},
 	{"chaos/process", []string{
-		"api/...", "chaos/...", "client/...", "internal/clienthooks", "internal/localcluster", "internal/probe",
+		"api/...", "chaos/...", "client/...", "internal/clienthooks", "internal/localcluster", "internal/testprobe",
 		"linearizability/...", "transport/...",
 	}, "it starts commands and imports none"},
 	{"chaos/random", []string{}, "a random stream depends on the seed alone"},
 
 	{"sim", []string{
-		"api/...", "chaos/...", "client/...", "engine/...", "gateway/httpapi", "gateway/redis", "internal/probe",
+		"api/...", "chaos/...", "client/...", "engine/...", "gateway/httpapi", "gateway/redis", "internal/testprobe",
 		"linearizability/...", "nodes/...", "sim/...", "transport/...",
 	}, "the simulator needs no command"},
 
@@ -205,10 +205,10 @@ var forbidden = []struct{ dir, except, imported, why string }{
 		".", "cmd/lockstepd", "github.com/prometheus/client_golang/prometheus",
 		"only lockstepd serves metrics: clients and the simulator need none",
 	},
-	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/lockcmd", "command groups share code through cli and query"},
-	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/inspectcmd", "command groups share code through cli and query"},
-	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/admincmd", "command groups share code through cli and query"},
-	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/configcmd", "command groups share code through cli and query"},
+	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/lockcmd", "command groups share code through cli and multiread"},
+	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/inspectcmd", "command groups share code through cli and multiread"},
+	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/admincmd", "command groups share code through cli and multiread"},
+	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/configcmd", "command groups share code through cli and multiread"},
 	{".", "cmd/lockstepd", "go.opentelemetry.io/otel/sdk/trace", "only lockstepd exports spans: clients and nodes use the API alone"},
 	{".", "cmd/lockstep", "charm.land/bubbletea/v2", "only lockstep draws on a terminal"},
 	{".", "", "golang.org/x/time/rate", "use internal/ratelimit: there is one token bucket"},

@@ -12,7 +12,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/transport"
 	"lockstep/transport/authn"
 	"lockstep/transport/tcp"
@@ -91,7 +91,7 @@ func (d *dialer) Dial(ctx context.Context, address string) (transport.Conn, erro
 		_ = won.conn.Close("the other transport works, too")
 		return conn, nil
 	}
-	probe.Reached(probe.ChoiceFellBack)
+	testprobe.Reached(testprobe.ChoiceFellBack)
 	d.remember(address, ctx.Err() == nil)
 	return won.conn, nil
 }

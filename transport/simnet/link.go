@@ -3,7 +3,7 @@ package simnet
 import (
 	"time"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 const (
@@ -69,7 +69,7 @@ func (w *link) post(p *segment, now time.Duration) {
 	if len(w.sendQueue) == 1 {
 		w.passNext(now)
 	} else {
-		probe.Reached(probe.SimnetTookTurns)
+		testprobe.Reached(testprobe.SimnetTookTurns)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"syscall"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/transport"
 	"lockstep/transport/tcp"
 )
@@ -74,7 +74,7 @@ func (p ports) Dial(ctx context.Context, address string) (net.Conn, error) {
 		return s, nil
 	}
 	if s.remote.established {
-		probe.Reached(probe.SimnetDialGivenUpTooLate)
+		testprobe.Reached(testprobe.SimnetDialGivenUpTooLate)
 	}
 	s.vanish(context.Cause(ctx))
 	return nil, s.err

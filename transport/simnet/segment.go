@@ -3,7 +3,7 @@ package simnet
 import (
 	"syscall"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 const (
@@ -58,7 +58,7 @@ func (s *socket) send(kind segmentKind, data []byte) {
 	p.data = append(p.data, data...)
 	n.note(Sent, p)
 	if limit := w.quality.ForgetAfter; s.conn.forgotten || limit > 0 && now-s.conn.lastUsed > limit {
-		probe.Reached(probe.SimnetMiddleboxForgot)
+		testprobe.Reached(testprobe.SimnetMiddleboxForgot)
 		s.conn.forgotten = true
 		n.note(Dropped, p)
 		return
@@ -85,7 +85,7 @@ func (n *Net) arrive(p *segment) {
 	s, w := p.from, p.from.out
 	switch {
 	case p.resent && s.vanished:
-		probe.Reached(probe.SimnetNobodyToSendAgain)
+		testprobe.Reached(testprobe.SimnetNobodyToSendAgain)
 		n.note(Dropped, p) // it stays in the list, so nothing follows the gap
 	case w.blocked():
 		n.note(Stopped, p)
@@ -95,7 +95,7 @@ func (n *Net) arrive(p *segment) {
 	default:
 		p.arrived = true
 		if p != s.first {
-			probe.Reached(probe.SimnetTooEarly)
+			testprobe.Reached(testprobe.SimnetTooEarly)
 		}
 		for p = s.first; p != nil && p.arrived; p = s.first {
 			s.first = p.next
@@ -112,7 +112,7 @@ func (n *Net) deliver(p *segment) {
 	case s.err != nil:
 		n.note(Dropped, p)
 		if (p.kind == segmentData || p.kind == segmentSynAck) && !s.local.host.down {
-			probe.Reached(probe.SimnetForgottenConnection)
+			testprobe.Reached(testprobe.SimnetForgottenConnection)
 			s.abort()
 		}
 		return
@@ -140,7 +140,7 @@ func (s *socket) receive(p *segment) {
 	case segmentFin:
 		s.peerEnded = true
 		if s.local.host.paused && s.unread.Len() > 0 {
-			probe.Reached(probe.SimnetHeardOfTheLost)
+			testprobe.Reached(testprobe.SimnetHeardOfTheLost)
 		}
 	case segmentReset:
 		if s.established {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // maxUnsent is how many bytes a socket takes that wait for a link with limited bandwidth. It is what transport/tcp asks of Linux.
@@ -105,7 +105,7 @@ func (s *socket) Write(p []byte) (written int, err error) {
 		if err != nil || written == len(p) {
 			return written, err
 		}
-		probe.Reached(probe.SimnetSocketFull)
+		testprobe.Reached(testprobe.SimnetSocketFull)
 		s.full = true
 		s.changed.Wait()
 	}

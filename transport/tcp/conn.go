@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/transport"
 )
 
@@ -204,7 +204,7 @@ func (c *conn) step() {
 	case c.socket.heard.Swap(false):
 		c.silent = 0
 	case time.Duration(c.silent)*cfg.step() >= cfg.IdleTimeout:
-		probe.Reached(probe.TCPPeerSilent)
+		testprobe.Reached(testprobe.TCPPeerSilent)
 		c.lose(errSilent)
 	case c.silent >= 2:
 		c.send(header{kind: kindPing}, nil)

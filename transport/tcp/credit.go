@@ -3,8 +3,8 @@ package tcp
 import (
 	"sync"
 
-	"lockstep/internal/probe"
 	"lockstep/internal/ratelimit"
+	"lockstep/internal/testprobe"
 )
 
 // credit is how many bytes or streams the peer has allowed. It is guarded by conn.mu.
@@ -25,7 +25,7 @@ func (c *credit) add(h header) error {
 // has reports whether credit is left, and otherwise asks for more.
 func (c *conn) has(credit *credit, stream uint32) bool {
 	if credit.left == 0 && !credit.asked {
-		probe.Reached(probe.TCPOutOfCredit)
+		testprobe.Reached(testprobe.TCPOutOfCredit)
 		credit.asked = true
 		c.send(header{kind: kindBlocked, stream: stream}, nil)
 	}

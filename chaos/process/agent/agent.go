@@ -14,10 +14,10 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 	"lockstep/chaos/random"
+	"lockstep/chaos/trafficlog"
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/internal/localcluster"
@@ -118,7 +118,7 @@ func (a *agent) work(ctx context.Context) error {
 			cfg := workload.ClientConfig(a.plan.Settings, a.begin.Cluster, "chaos", slices.Sorted(maps.Values(a.begin.Nodes)))
 			return client.New(ctx, cfg, client.Deps{
 				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.ForClients, chance(1)),
-				Logger: a.logger, Observer: capture.New(a.begin.Client, incarnation, a.output, a.begin.now),
+				Logger: a.logger, Observer: trafficlog.New(a.begin.Client, incarnation, a.output, a.begin.now),
 			})
 		},
 		HTTP:      a.dialHTTP,

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/recovery"
 )
 
 // defaultKeepLeases covers the usual extensions of leases, and adds little to the outage that precedes a restore.
@@ -25,5 +25,5 @@ func (v *hold) Set(s string) error {
 	if err := v.duration.Set(s); err != nil {
 		return err
 	}
-	return epoch.CheckHold(time.Duration(v.duration))
+	return recovery.CheckHold(time.Duration(v.duration))
 }

@@ -15,7 +15,7 @@ import (
 
 	"lockstep/cmd/internal/validate"
 	"lockstep/nodes/disk"
-	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/recovery"
 )
 
 // Bounds of options.
@@ -60,7 +60,7 @@ func (l *Loaded) Validate() error {
 	c.check("form.after", l.Form.After >= 0 && l.Form.After <= MaxFormAfter, "%v is outside the range 0 to %v", l.Form.After, MaxFormAfter)
 	c.check("form.ignore-before", time.Until(l.Form.IgnoreBefore) < time.Hour,
 		"it is in the future, so the loss of the new cluster would go unnoticed, too: use the current time")
-	c.verdict("form.first-token", epoch.CheckFirstToken(l.Form.FirstToken))
+	c.verdict("form.first-token", recovery.CheckFirstToken(l.Form.FirstToken))
 	c.check("stop.timeout", l.Stop.Timeout > 0 && l.Stop.Timeout <= MaxStopTimeout,
 		"%v is outside the range 0 to %v", l.Stop.Timeout, MaxStopTimeout)
 	return errors.Join(c.problems...)

@@ -13,13 +13,13 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes/disk"
-	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/recovery"
 )
 
 // Contents is the state in a stopped node's data directory.
 type Contents struct {
-	epoch.State
+	recovery.State
 	Identity disk.Identity
 	// End says where the log ends. The last entries may never have been committed.
 	End raftwire.End
@@ -48,7 +48,7 @@ func Read(directory string, logger *slog.Logger) (Contents, error) {
 	if err != nil {
 		return Contents{}, err
 	}
-	state, end, err := epoch.Read(d.Stores(), engine.DefaultLimits(), logger)
+	state, end, err := recovery.Read(d.Stores(), engine.DefaultLimits(), logger)
 	if err := errors.Join(err, d.Close(), disk.GiveToOwner(directory), setTimes(written)); err != nil {
 		return Contents{}, fmt.Errorf("%s: %w", directory, err)
 	}
@@ -99,15 +99,15 @@ func CheckUnused(directory string, logger *slog.Logger) error {
 	if notEmpty == nil {
 		return nil
 	}
-	if _, err := Read(directory, logger); errors.Is(err, epoch.ErrEmpty) {
+	if _, err := Read(directory, logger); errors.Is(err, recovery.ErrEmpty) {
 		return nil
 	}
 	return notEmpty
 }
 
 // Create begins a new epoch in an unused data directory. s must not be used any more. It returns the errors of CheckUnused and
-// epoch.Begin.
-func Create(directory string, s epoch.State, cfg epoch.Config, logger *slog.Logger) (begun epoch.Begun, err error) {
+// recovery.Begin.
+func Create(directory string, s recovery.State, cfg recovery.Config, logger *slog.Logger) (begun recovery.Begun, err error) {
 	if err := os.MkdirAll(directory, 0o700); err != nil {
 		return begun, err
 	}
@@ -119,7 +119,7 @@ func Create(directory string, s epoch.State, cfg epoch.Config, logger *slog.Logg
 		return begun, err
 	}
 	fill := func(stores raftwire.Stores) (err error) {
-		begun, err = epoch.Begin(stores, s, cfg)
+		begun, err = recovery.Begin(stores, s, cfg)
 		return err
 	}
 	err = disk.Create(to, logger, fill)
@@ -131,25 +131,25 @@ func Create(directory string, s epoch.State, cfg epoch.Config, logger *slog.Logg
 
 // Renew begins a new epoch in the data directory of a stopped node, from the state that the directory
 // has. The old contents stay in a folder of the directory, whose path it returns.
-func Renew(directory string, cfg epoch.Config, logger *slog.Logger) (begun epoch.Begun, old string, err error) {
+func Renew(directory string, cfg recovery.Config, logger *slog.Logger) (begun recovery.Begun, old string, err error) {
 	have, err := Read(directory, logger)
 	if err != nil {
-		return epoch.Begun{}, "", err
+		return recovery.Begun{}, "", err
 	}
 	to, err := target(directory, have.State, cfg)
 	if err != nil {
-		return epoch.Begun{}, "", err
+		return recovery.Begun{}, "", err
 	}
 	old, err = disk.Replace(to, logger, func(stores raftwire.Stores) error {
-		begun, err = epoch.Begin(stores, have.State, cfg)
+		begun, err = recovery.Begin(stores, have.State, cfg)
 		return err
 	})
 	return begun, old, err
 }
 
 // target returns the configuration of the new directory.
-func target(directory string, s epoch.State, cfg epoch.Config) (disk.Config, error) {
-	number, err := epoch.Next(s, cfg.Now, cfg.AboveToken)
+func target(directory string, s recovery.State, cfg recovery.Config) (disk.Config, error) {
+	number, err := recovery.Next(s, cfg.Now, cfg.AboveToken)
 	to := disk.DefaultConfig()
 	to.Directory, to.Identity = directory, disk.Identity{Cluster: cfg.Cluster, Node: cfg.Node, Epoch: number}
 	return to, err

@@ -17,7 +17,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes/disk"
-	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/recovery"
 )
 
 var (
@@ -25,23 +25,23 @@ var (
 	quiet = slog.New(slog.DiscardHandler)
 )
 
-func config(now time.Time) epoch.Config {
-	return epoch.Config{
+func config(now time.Time) recovery.Config {
+	return recovery.Config{
 		Cluster: "orders", Node: "n1", Members: map[string]string{"n1": "a:1", "n2": "b:1"}, Now: now, Rand: rand.New(rand.NewPCG(1, 2)),
 	}
 }
 
 // state returns a state with one value.
-func state() epoch.State {
+func state() recovery.State {
 	e := engine.New(engine.DefaultConfig(1))
 	e.Apply(engine.Entry{Index: 3, Term: 2, Batch: engine.Batch{Commands: []engine.Command{
 		&engine.OpenSession{SecretHash: [32]byte{1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"},
 		&engine.SetValue{Request: engine.Request{Session: 1, Sequence: 1}, Path: "/v", Data: "precious"},
 	}}})
-	return epoch.State{Engine: e, Index: 3, Term: 2, Saved: noon}
+	return recovery.State{Engine: e, Index: 3, Term: 2, Saved: noon}
 }
 
-func create(t *testing.T) (directory string, begun epoch.Begun) {
+func create(t *testing.T) (directory string, begun recovery.Begun) {
 	t.Helper()
 	directory = filepath.Join(t.TempDir(), "data")
 	begun, err := Create(directory, state(), config(noon), quiet)
@@ -103,7 +103,7 @@ func TestFailedRestoreLeavesNothing(t *testing.T) {
 	wrong := config(noon)
 	wrong.Members = map[string]string{"n1": "no port"}
 	_, err := Create(directory, state(), wrong, quiet)
-	require.ErrorIs(t, err, epoch.ErrMembers)
+	require.ErrorIs(t, err, recovery.ErrMembers)
 	files, err := os.ReadDir(directory)
 	require.NoError(t, err)
 	assert.Empty(t, files)

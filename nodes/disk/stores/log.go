@@ -9,7 +9,7 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/types"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 var (
@@ -82,7 +82,7 @@ func (l *log) GetLog(index uint64, e *raft.Log) error {
 func (l *log) DeleteRange(first, last uint64) error {
 	return l.use(func() error {
 		if l.rotation.wait() {
-			probe.Reached(probe.DiskDeletedBeforeANewSegment)
+			testprobe.Reached(testprobe.DiskDeletedBeforeANewSegment)
 		}
 		return l.WAL.DeleteRange(first, last)
 	})
@@ -128,7 +128,7 @@ func (l *log) StoreLogs(entries []*raft.Log) error {
 		return nil
 	}
 	if cause := l.segments.failure.Load(); cause != nil {
-		probe.Reached(probe.DiskSegmentNotMade)
+		testprobe.Reached(testprobe.DiskSegmentNotMade)
 		return fmt.Errorf("disk: %w, since the next segment could not be made: %w", err, *cause)
 	}
 	return fmt.Errorf("disk: %w", err)

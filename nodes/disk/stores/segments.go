@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // filer opens the log's segments, including two kinds that raft-wal 0.4.0 leaves behind but cannot
@@ -44,7 +44,7 @@ func (f filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	if info.IndexStart != 0 {
 		return f.SegmentFiler.Open(info)
 	}
-	probe.Reached(probe.DiskSegmentWithoutIndex)
+	testprobe.Reached(testprobe.DiskSegmentWithoutIndex)
 	return f.RecoverTail(info)
 }
 
@@ -65,7 +65,7 @@ func finishSeal(meta types.MetaStore, files types.SegmentFiler, logs string, clo
 	if err != nil || !sealed {
 		return err
 	}
-	probe.Reached(probe.DiskSegmentEndedLate)
+	testprobe.Reached(testprobe.DiskSegmentEndedLate)
 	now := clock.Now() // informational: raft-wal records the time of the seal
 	next := types.SegmentInfo{
 		ID: state.NextSegmentID, BaseIndex: last + 1, MinIndex: last + 1,

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 var (
@@ -56,7 +56,7 @@ func openSnapshots(files Files, dir string, logger *slog.Logger) (*snapshotStore
 		if !strings.HasSuffix(name, temporarySuffix) {
 			continue
 		}
-		probe.Reached(probe.DiskSnapshotLeftUnfinished)
+		testprobe.Reached(testprobe.DiskSnapshotLeftUnfinished)
 		if err := files.Delete(dir, name); err != nil {
 			return nil, fmt.Errorf("disk: %w", err)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // Config sets the timing of a Detector.
@@ -194,7 +194,7 @@ func (d *Detector) agree(node string, view *lockstepv1.ViewReply, voters int) {
 		}
 	}
 	d.campaigned = d.term
-	probe.Reached(probe.DetectorStartedAnElection)
+	testprobe.Reached(testprobe.DetectorStartedAnElection)
 	d.deps.Logger.Warn("the leader no longer answers, starting an election", "leader", d.leader, "term", d.term)
 	go func() {
 		if err := d.raft.Campaign(); err != nil {

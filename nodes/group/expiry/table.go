@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // Instant is a reading of the node's monotonic clock, as the time since some fixed moment.
@@ -124,7 +124,7 @@ func (t *Table) Arrived(id engine.SessionID) State {
 	case row == nil:
 		return Unknown
 	case row.expiring:
-		probe.Reached(probe.ExpiryHeardOfTheExpiring)
+		testprobe.Reached(testprobe.ExpiryHeardOfTheExpiring)
 		return Expiring
 	case row.silent:
 		return NeedsAlive
@@ -165,7 +165,7 @@ func (t *Table) Alive(id engine.SessionID, silences uint64, receipt Instant) Sta
 	case row.expiring:
 		return Expiring
 	case row.silences != silences:
-		probe.Reached(probe.ExpirySilentAgainBeforeAlive)
+		testprobe.Reached(testprobe.ExpirySilentAgainBeforeAlive)
 		return NeedsAlive
 	}
 	row.silent = false
@@ -209,7 +209,7 @@ func (t *Table) Advance(now Instant) []Decision {
 				break
 			}
 			if row.silent && row.silences == 0 {
-				probe.Reached(probe.LeaseSilenceOfTwoLeaderships)
+				testprobe.Reached(testprobe.LeaseSilenceOfTwoLeaderships)
 			}
 			decisions = append(decisions, Decision{Session: row.id, Observed: now - row.counted})
 			row.counted, row.silent = now, true
@@ -248,7 +248,7 @@ func (t *Table) forgiveOwnStall(now Instant) {
 	if late <= engine.MinTTL/stallParts || late <= t.smallestTTL()/stallParts {
 		return
 	}
-	probe.Reached(probe.LeaseForgaveItsOwnStall)
+	testprobe.Reached(testprobe.LeaseForgaveItsOwnStall)
 	for _, row := range t.rows {
 		row.deadline += late
 		row.counted = min(row.counted+late, now)

@@ -6,7 +6,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/group/expiry"
 )
 
@@ -128,7 +128,7 @@ func (c decided) Failed(error) {
 	if !c.decision.Expire {
 		return
 	}
-	probe.Reached(probe.LeadershipExpiryRejected)
+	testprobe.Reached(testprobe.LeadershipExpiryRejected)
 	c.leadership.again(func() { c.leadership.rejected = append(c.leadership.rejected, c.decision) })
 }
 
@@ -144,7 +144,7 @@ func (c ticked) Decided(engine.Result) {
 
 // Failed implements propose.Completion.
 func (c ticked) Failed(error) {
-	probe.Reached(probe.LeadershipTickRejected)
+	testprobe.Reached(testprobe.LeadershipTickRejected)
 	c.leadership.again(func() { c.leadership.ticking = false })
 }
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/group/expiry"
 )
 
@@ -60,7 +60,7 @@ func (t *Leadership) acknowledge(id engine.SessionID, receipt expiry.Instant, do
 	t.tookSince(receipt)
 	t.mu.Unlock()
 	if state == expiry.NeedsAlive {
-		probe.Reached(probe.LeadershipSilentDuringARound)
+		testprobe.Reached(testprobe.LeadershipSilentDuringARound)
 		t.revive(id, receipt, done)
 		return
 	}

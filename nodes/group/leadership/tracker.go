@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/quorum"
@@ -159,7 +159,7 @@ func (o *Tracker) firstToken() engine.Token {
 // would only restart the leadership.
 func (o *Tracker) await(proposal *raftwire.Proposal, term uint64) {
 	if _, _, err := proposal.Wait(); err != nil {
-		probe.Reached(probe.LeadershipNeverBegan)
+		testprobe.Reached(testprobe.LeadershipNeverBegan)
 		o.deps.Logger.Info("not leading", "term", term, "reason", err)
 		o.asked.CompareAndSwap(term, 0)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
@@ -179,7 +179,7 @@ func (p *Proposer) submit(w pending, limit int64) error {
 	if !fairshare.FitsOperator(int64(p.waiting[w.Principal]), 1, int64(len(p.queue)),
 		limit, func() bool { return p.tracker.Operator(w.Principal) }) {
 		p.mu.Unlock()
-		probe.Reached(probe.ProposeQueueFull)
+		testprobe.Reached(testprobe.ProposeQueueFull)
 		return ErrFull
 	}
 	p.queue = append(p.queue, w)
@@ -270,7 +270,7 @@ func (p *Proposer) take() ([]pending, bool) {
 		}
 		if !p.await() {
 			for _, w := range p.drain() {
-				probe.Reached(probe.ProposeOverInTheQueue)
+				testprobe.Reached(testprobe.ProposeOverInTheQueue)
 				w.done.Failed(ErrOver)
 			}
 			return nil, false
@@ -313,7 +313,7 @@ func (p *Proposer) grab() []pending {
 			if w.asker.Err() == nil {
 				return false
 			}
-			probe.Reached(probe.ProposeNobodyWaits)
+			testprobe.Reached(testprobe.ProposeNobodyWaits)
 			w.done.Failed(ErrOver)
 			return true
 		})
@@ -340,7 +340,7 @@ func (p *Proposer) cut() []pending {
 		clear(p.waiting)
 		return batch
 	}
-	probe.Reached(probe.ProposeMoreThanAnEntryTakes)
+	testprobe.Reached(testprobe.ProposeMoreThanAnEntryTakes)
 	if len(p.waiting) > 1 {
 		p.queue, n = roundRobin(p.queue, p.cfg.BatchCommands, len(p.waiting))
 	}
@@ -452,7 +452,7 @@ func (p *Proposer) complete(e *entry, response any, err error) {
 	case errors.Is(err, raftwire.ErrNotLeader), errors.Is(err, raftwire.ErrTooLarge):
 		fail(e.batch, ErrOver)
 	default:
-		probe.Reached(probe.ProposeLostInFlight)
+		testprobe.Reached(testprobe.ProposeLostInFlight)
 		fail(e.batch, ErrUnknown)
 	}
 	clear(e.batch)

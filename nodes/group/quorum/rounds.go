@@ -6,7 +6,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // Config sets the timing and the queue of quorum checks.
@@ -132,7 +132,7 @@ func (r *Checker) Committed(lastRequest, index uint64) {
 	var fire []func()
 	if !r.over && r.with.Term() == r.term {
 		if len(r.waiting) > 0 && r.waiting[0].number <= lastRequest {
-			probe.Reached(probe.ConfirmServedByACommit)
+			testprobe.Reached(testprobe.ConfirmServedByACommit)
 		}
 		fire = r.serveLocked(lastRequest, index)
 	}
@@ -153,7 +153,7 @@ func (r *Checker) respondLocked(node string, term, nonce uint64) []func() {
 		return nil
 	}
 	if term != r.term {
-		probe.Reached(probe.ConfirmHeardOfAnotherTerm)
+		testprobe.Reached(testprobe.ConfirmHeardOfAnotherTerm)
 		return nil // Raft learns of a higher term by itself
 	}
 	for _, round := range r.running {
@@ -168,7 +168,7 @@ func (r *Checker) respondLocked(node string, term, nonce uint64) []func() {
 		round.yes++
 		return r.countLocked(round)
 	}
-	probe.Reached(probe.ConfirmAnsweredTooLate)
+	testprobe.Reached(testprobe.ConfirmAnsweredTooLate)
 	return nil
 }
 
@@ -212,7 +212,7 @@ func (r *Checker) beginLocked() []func() {
 	for _, v := range voters {
 		if v != r.self {
 			r.with.Ask(v, r.term, next.nonce)
-			probe.Reached(probe.ConfirmAsked)
+			testprobe.Reached(testprobe.ConfirmAsked)
 		}
 	}
 	r.scheduleLocked()
@@ -303,7 +303,7 @@ func (r *Checker) tickLocked() []func() {
 		r.waiting = r.waiting[1:]
 	}
 	if len(late) > 0 {
-		probe.Reached(probe.ConfirmNoQuorum)
+		testprobe.Reached(testprobe.ConfirmNoQuorum)
 	}
 	fire := rejections(late, ErrNoQuorum)
 	if len(r.waiting) == 0 {
@@ -313,7 +313,7 @@ func (r *Checker) tickLocked() []func() {
 	begin := len(r.running) == 0 && now.Sub(r.waiting[0].since) >= r.cfg.Linger ||
 		len(r.running) > 0 && now.Sub(r.running[len(r.running)-1].began) >= r.cfg.RetryInterval
 	if begin && len(r.running) > 0 {
-		probe.Reached(probe.ConfirmAskedAgain)
+		testprobe.Reached(testprobe.ConfirmAskedAgain)
 	}
 	if begin {
 		return append(fire, r.beginLocked()...)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // clampCommit implements rule U7: an append proves that both logs are equal up to its last entry,
@@ -21,7 +21,7 @@ func encodeAppend(dst []byte, a *raft.AppendEntriesRequest) []byte {
 	dst = append(dst, byte(msgAppend))
 	commit := min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
 	if commit < a.LeaderCommitIndex {
-		probe.Reached(probe.RaftCommitClamped)
+		testprobe.Reached(testprobe.RaftCommitClamped)
 	}
 	dst = appendUints(dst, a.Term, a.PrevLogEntry, a.PrevLogTerm, commit, uint64(len(a.Entries)))
 	for _, e := range a.Entries {

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // dispatcher passes requests from other nodes to Raft and waits for the responses. Ordinary requests run
@@ -97,7 +97,7 @@ func (g *dispatcher) pass(ctx context.Context, request any, responses chan raft.
 func (g *dispatcher) hand(ctx context.Context, until time.Time, rpc raft.RPC, responses chan raft.RPCResponse) (raft.RPCResponse, error) {
 	left := until.Sub(g.clock.Now())
 	if left <= 0 {
-		probe.Reached(probe.RaftRequestTooLate)
+		testprobe.Reached(testprobe.RaftRequestTooLate)
 		return raft.RPCResponse{}, errLate
 	}
 	if ctx.Err() != nil { // perhaps while an installation had the dispatcher
@@ -123,7 +123,7 @@ func (g *dispatcher) queue(ctx context.Context, left time.Duration, rpc raft.RPC
 	case g.consumer <- rpc:
 		return nil
 	case <-timer.Chan():
-		probe.Reached(probe.RaftRequestTooLate)
+		testprobe.Reached(testprobe.RaftRequestTooLate)
 		return errLate
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -150,7 +150,7 @@ func (g *dispatcher) trim(a *raft.AppendEntriesRequest) {
 	case covered > 0 && covered <= uint64(len(a.Entries)) && a.Entries[covered-1].Term != newest.term:
 		return
 	}
-	probe.Reached(probe.RaftAppendTrimmed)
+	testprobe.Reached(testprobe.RaftAppendTrimmed)
 	a.Entries = a.Entries[min(covered, uint64(len(a.Entries))):]
 	a.PrevLogEntry, a.PrevLogTerm = 0, 0
 }
@@ -168,7 +168,7 @@ func (g *dispatcher) install(
 	term, _ := g.stable.GetUint64([]byte(keyCurrentTerm))
 	// Raft itself rejects requests of older terms.
 	if request.Term >= term && g.holds(at) {
-		probe.Reached(probe.RaftSnapshotNotNeeded)
+		testprobe.Reached(testprobe.RaftSnapshotNotNeeded)
 		if _, err := io.Copy(io.Discard, data); err != nil {
 			return raft.RPCResponse{}, true, fmt.Errorf("raftwire: dropping a snapshot: %w", err)
 		}
@@ -220,7 +220,7 @@ func (r *repeats) arrived(at position) bool {
 		r.at, r.count = at, 0
 	}
 	if r.count > 0 {
-		probe.Reached(probe.RaftSnapshotAgain)
+		testprobe.Reached(testprobe.RaftSnapshotAgain)
 	}
 	r.count++
 	return r.count >= r.bound

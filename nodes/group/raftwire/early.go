@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // earlyWrite is a write of the leader's own entries that continues after StoreLogs has returned. Raft sends the entries to
@@ -68,7 +68,7 @@ func (s *logStore) sync() {
 // follower has them, because Raft already counts the leader's copy (rule E1).
 func (s *logStore) syncBeforeCommit(index uint64) {
 	if w := s.early.Load(); w != nil && index >= w.first {
-		probe.Reached(probe.RaftFollowerSyncedFirst)
+		testprobe.Reached(testprobe.RaftFollowerSyncedFirst)
 		s.await(w)
 	}
 }
@@ -77,7 +77,7 @@ func (s *logStore) syncBeforeCommit(index uint64) {
 // the log without storing them again (rule E5).
 func (s *logStore) syncBeforeFollowing() {
 	if w := s.early.Load(); w != nil {
-		probe.Reached(probe.RaftDeposedBeforeSync)
+		testprobe.Reached(testprobe.RaftDeposedBeforeSync)
 		s.await(w)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // guard hides store errors and slow stores from Raft (rules U5 and U8). If Raft saw an error, it
@@ -59,7 +59,7 @@ func (g *guard) watch(operation string) *watchdog {
 }
 
 func (g *guard) stalled(operation string) {
-	probe.Reached(probe.RaftStoreStalled)
+	testprobe.Reached(testprobe.RaftStoreStalled)
 	g.failed("%s has taken longer than %v: the disk is stalled; "+
 		"the outcome of what was being written is unknown until the restart", operation, g.deadline)
 }

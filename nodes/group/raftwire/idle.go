@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // maxIdleTime is how long a pipeline sends nothing. Only a request finds out that the follower has reset the stream.
@@ -81,7 +81,7 @@ func (p *pipeline) waitWhileIdle(request *raft.AppendEntriesRequest) bool {
 	if running := log.changes.running.Load(); running != nil && running.State() != raft.Leader {
 		return false // its heartbeats would continue while it idles
 	}
-	probe.Reached(probe.RaftPipelineRested)
+	testprobe.Reached(testprobe.RaftPipelineRested)
 	timer := p.t.clock.NewTimer(maxIdleTime)
 	defer timer.Stop()
 	select {

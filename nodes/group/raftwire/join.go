@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // replaceDiskAdvice tells the operator what to do about a disk that lost data which the node had acknowledged.
@@ -34,7 +34,7 @@ func joinLog(log *logStore, newest position, logger *slog.Logger) error {
 			return nil
 		}
 	}
-	probe.Reached(probe.RaftLogDeletedAtTheStart)
+	testprobe.Reached(testprobe.RaftLogDeletedAtTheStart)
 	logger.Warn("the log does not continue the newest snapshot and is deleted",
 		"log_first", first, "log_last", last, "snapshot_index", newest.index, "snapshot_term", newest.term)
 	return log.DeleteRange(first, last)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/transport"
 )
 
@@ -144,7 +144,7 @@ func (s *logStore) write(entries []*raft.Log) {
 	s.times.end(s.guard.clock.Now())
 	watch.Stop()
 	if err != nil {
-		probe.Reached(probe.RaftStoreFailed)
+		testprobe.Reached(testprobe.RaftStoreFailed)
 		s.guard.failed("log store: writing %d entries: %w; the outcome is unknown until the restart", len(entries), err)
 	}
 	s.bytes.Add(uint64(size))

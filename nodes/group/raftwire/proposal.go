@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // Proposal is an entry that was proposed to Raft. All methods may be called from any goroutine.
@@ -79,10 +79,10 @@ func proposalError(err error) error {
 	case errors.Is(err, raft.ErrNotLeader):
 		return ErrNotLeader
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		probe.Reached(probe.RaftRejectedInATransfer)
+		testprobe.Reached(testprobe.RaftRejectedInATransfer)
 		return fmt.Errorf("%w: the leadership is being transferred", ErrNotLeader)
 	default:
-		probe.Reached(probe.RaftOutcomeUnknown)
+		testprobe.Reached(testprobe.RaftOutcomeUnknown)
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // voters lets Raft vote for the candidate with the longer log in two cases in which it could
@@ -67,7 +67,7 @@ func (g *dispatcher) abstains(request any) any {
 	switch r := request.(type) {
 	case *raft.RequestVoteRequest:
 		if r.Term <= past.Term || g.lacks(past, position{r.LastLogIndex, r.LastLogTerm}) {
-			probe.Reached(probe.RaftAbstained)
+			testprobe.Reached(testprobe.RaftAbstained)
 			return &raft.RequestVoteResponse{Term: r.Term}
 		}
 	case *raft.RequestPreVoteRequest:
@@ -111,7 +111,7 @@ func know(running *raft.Raft, sender *raft.RPCHeader) {
 		return
 	}
 	if i := slices.IndexFunc(servers, votes); i >= 0 {
-		probe.Reached(probe.RaftCandidateUnknown)
+		testprobe.Reached(testprobe.RaftCandidateUnknown)
 		sender.ID = []byte(servers[i].ID)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 )
 
 // entryVersion is the first byte of an entry's data.
@@ -43,7 +43,7 @@ func DecodeEntry(index, term uint64, data []byte) (engine.Entry, error) {
 	}
 	if stampedIn != term {
 		if stampedIn != 0 {
-			probe.Reached(probe.ReplicaIgnoredALateStamp)
+			testprobe.Reached(testprobe.ReplicaIgnoredALateStamp)
 		}
 		batch.Time = 0 // log time is the maximum of all stamps, so 0 has no effect
 	}

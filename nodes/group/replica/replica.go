@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/group/raftwire"
 )
 
@@ -141,7 +141,7 @@ func (r *Replica) Restore(index, term uint64, src io.Reader) error {
 	restored.NoteIndex(index)
 	r.mu.Lock()
 	if r.engine.Index() > 0 {
-		probe.Reached(probe.ReplicaReplacedAState)
+		testprobe.Reached(testprobe.ReplicaReplacedAState)
 	}
 	r.engine = restored
 	r.epoch.Store(restored.Epoch())
@@ -200,7 +200,7 @@ func (r *Replica) Index() uint64 {
 func (r *Replica) WhenReached(index uint64, f func()) {
 	r.mu.Lock()
 	if r.engine.Index() < index {
-		probe.Reached(probe.ReplicaReadWaited)
+		testprobe.Reached(testprobe.ReplicaReadWaited)
 		heap.Push(&r.waiting, indexWaiter{index: index, f: f})
 		r.mu.Unlock()
 		return

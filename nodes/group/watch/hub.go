@@ -11,7 +11,7 @@ import (
 
 	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/replica"
 )
@@ -113,7 +113,7 @@ func (h *Hub) Restored(e *engine.Engine) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.first < h.next {
-		probe.Reached(probe.WatchHistoryRestored)
+		testprobe.Reached(testprobe.WatchHistoryRestored)
 	}
 	for h.first < h.next {
 		h.drop()
@@ -198,7 +198,7 @@ func (h *Hub) Seek(after engine.Position) (uint64, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if after.Compare(h.forgotten) < 0 {
-		probe.Reached(probe.WatchHistoryGone)
+		testprobe.Reached(testprobe.WatchHistoryGone)
 		return 0, &HistoryGoneError{Oldest: h.forgotten}
 	}
 	kept := int(h.next - h.first)
@@ -206,7 +206,7 @@ func (h *Hub) Seek(after engine.Position) (uint64, error) {
 		return h.at(h.first+uint64(i)).Position.Compare(after) > 0
 	})
 	if n < kept {
-		probe.Reached(probe.WatchResumedInHistory)
+		testprobe.Reached(testprobe.WatchResumedInHistory)
 	}
 	return h.first + uint64(n), nil
 }

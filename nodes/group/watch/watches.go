@@ -12,7 +12,7 @@ import (
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/internal/probe"
+	"lockstep/internal/testprobe"
 	"lockstep/nodes/protoconv"
 	"lockstep/transport"
 )
@@ -198,7 +198,7 @@ func (p *pump) join(w *watch) bool {
 		p.cursor, p.through = w.from, w.after
 	}
 	if w.from < p.cursor {
-		probe.Reached(probe.WatchJoinedFromBehind)
+		testprobe.Reached(testprobe.WatchJoinedFromBehind)
 	}
 	for number := w.from; number < p.cursor; {
 		if p.stopping.Load() == w.id { // the other watches must not wait for events that nobody wants
@@ -259,7 +259,7 @@ func (w *watch) concerns(e *engine.Event) bool {
 func (p *pump) give(w *watch, e *engine.Event, message *lockstepv1.Event) *lockstepv1.Event {
 	// Skip events that the watcher already knows from a node that is ahead of this one.
 	if e.Position.Compare(w.after) <= 0 {
-		probe.Reached(probe.WatchKnewMoreThanTheNode)
+		testprobe.Reached(testprobe.WatchKnewMoreThanTheNode)
 		return message
 	}
 	if w.isForeign(e) {

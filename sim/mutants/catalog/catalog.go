@@ -13,7 +13,7 @@
 //
 // The lines with context and with "-" must be found exactly once in the function. A
 // mutant changes bodies of functions; what else it needs is a new file. Weave puts all
-// mutants into one build, each behind a switch of package probe.
+// mutants into one build, each behind a switch of package testprobe.
 package catalog
 
 import (

@@ -24,10 +24,10 @@ func TestWeavePutsTheChangedBodyBehindASwitch(t *testing.T) {
 	require.NoError(t, err)
 	woven, err := os.ReadFile(overlay.Replace[filepath.Join(root, "a.go")])
 	require.NoError(t, err)
-	assert.Equal(t, `package a; import "lockstep/internal/probe"
+	assert.Equal(t, `package a; import "lockstep/internal/testprobe"
 
 func (c *counter) add(n int) {
-if probe.Active("too-few") {
+if testprobe.Active("too-few") {
 	c.sum += n - 1
 	c.calls++
 	return
@@ -39,7 +39,7 @@ if probe.Active("too-few") {
 }
 
 func one() int {
-if probe.Active("too-few") {
+if testprobe.Active("too-few") {
 	return zero()
 }
 //line a.go:8

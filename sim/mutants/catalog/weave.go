@@ -22,7 +22,7 @@ import (
 // A function with a mutant gets the changed body as well:
 //
 //	func (e *Engine) admits(...) bool {
-//		if probe.Active("readers-pass-writer") {
+//		if testprobe.Active("readers-pass-writer") {
 //			... the body as the mutant has it
 //		}
 //		... the body as it is
@@ -63,8 +63,8 @@ func Weave(root, out string, mutants []Mutant) (overlay.Overlay, error) {
 			return o, err
 		}
 	}
-	list := "package probe\n\nfunc init() { weave(" + strings.Join(names, ", ") + ") }\n"
-	return o, write("internal/probe/woven.go", []byte(list))
+	list := "package testprobe\n\nfunc init() { weave(" + strings.Join(names, ", ") + ") }\n"
+	return o, write("internal/testprobe/woven.go", []byte(list))
 }
 
 type inFile struct {
@@ -92,8 +92,8 @@ func weave(file string, source []byte, changes []inFile) ([]byte, error) {
 		}
 	}
 	var inserted []insertion
-	if !slices.ContainsFunc(parsed.Imports, func(i *ast.ImportSpec) bool { return i.Path.Value == `"lockstep/internal/probe"` }) {
-		inserted = append(inserted, insertion{set.Position(parsed.Name.End()).Offset, `; import "lockstep/internal/probe"`})
+	if !slices.ContainsFunc(parsed.Imports, func(i *ast.ImportSpec) bool { return i.Path.Value == `"lockstep/internal/testprobe"` }) {
+		inserted = append(inserted, insertion{set.Position(parsed.Name.End()).Offset, `; import "lockstep/internal/testprobe"`})
 	}
 	for _, c := range changes {
 		f := functions[c.function]
@@ -117,7 +117,7 @@ func weave(file string, source []byte, changes []inFile) ([]byte, error) {
 		} else if results.List[0].Names != nil { // in a mere block, := would shadow a result
 			text = fmt.Sprintf("return func() %s%s}()", source[set.Position(results.Pos()).Offset:open], text)
 		}
-		inserted = append(inserted, insertion{open, fmt.Sprintf("\nif probe.Active(%q) {%s}\n//line %s:%d\n",
+		inserted = append(inserted, insertion{open, fmt.Sprintf("\nif testprobe.Active(%q) {%s}\n//line %s:%d\n",
 			c.mutant, text, path.Base(file), set.Position(f.Body.Lbrace).Line)})
 	}
 	slices.SortStableFunc(inserted, func(a, b insertion) int { return a.at - b.at })

@@ -11,7 +11,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 // nodePrefix is the prefix of the principals of nodes.
@@ -81,11 +81,11 @@ func allNodes(ctx context.Context, c *client.Client) ([]render.Node, error) {
 		return nil, err
 	}
 	nodes := make([][]render.Node, len(clusters))
-	errs := query.Each(clusters, func(i int, c *client.Cluster) error {
-		if err := query.Connect(ctx, c); err != nil {
+	errs := multiread.Each(clusters, func(i int, c *client.Cluster) error {
+		if err := multiread.Connect(ctx, c); err != nil {
 			return err
 		}
-		nodes[i] = query.Nodes(ctx, c)
+		nodes[i] = multiread.Nodes(ctx, c)
 		return nil
 	})
 	return slices.Concat(nodes...), errors.Join(errs...)

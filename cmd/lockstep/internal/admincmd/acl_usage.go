@@ -11,7 +11,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 func usageCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -29,7 +29,7 @@ Operators see the 1,000 principals with the highest usage. Other clients see onl
 	}
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
-		return query.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
+		return multiread.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
 			found, err := admin.New(c).Access(ctx, read.Options()...)
 			if err != nil {
 				return err
@@ -76,7 +76,7 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 			if free {
 				ctx = cmd.Context() // it takes minutes to list and free a million locks
 			}
-			return query.PrintAll(ctx, c, out, read, prefix, func(c *client.Cluster, out cli.Output, format render.Format) error {
+			return multiread.PrintAll(ctx, c, out, read, prefix, func(c *client.Cluster, out cli.Output, format render.Format) error {
 				var remover *client.Session
 				if free {
 					var err error

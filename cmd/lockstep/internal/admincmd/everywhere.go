@@ -10,7 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 // everywhere is a change of permissions, passwords or rules, which each cluster of a federation stores for itself. Without a federation, it
@@ -39,7 +39,7 @@ func changeEverywhere(ctx context.Context, conn *cli.Connector, change func(*eve
 func (e *everywhere) step(ctx context.Context, do func(ctx context.Context, i int, c *client.Cluster) error) {
 	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
-	for i, err := range query.Each(e.clusters, func(i int, c *client.Cluster) error {
+	for i, err := range multiread.Each(e.clusters, func(i int, c *client.Cluster) error {
 		if e.errs[i] != nil {
 			return nil //nolint:nilerr // its first error stays
 		}

@@ -12,7 +12,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 type policyFlags struct {
@@ -81,7 +81,7 @@ nothing in the namespace is locked.
 		}
 		show := func(ctx context.Context, c *client.Client) (err error) {
 			var l render.Rules
-			l.Rules, err = query.Collect(c.ListRules(ctx, path, read.Options()...), &l.Read)
+			l.Rules, err = multiread.Collect(c.ListRules(ctx, path, read.Options()...), &l.Read)
 			if err != nil {
 				return err
 			}
@@ -102,7 +102,7 @@ nothing in the namespace is locked.
 
 // setRules begins with the clusters that have the locks, because only they can reject a change of a namespace in use.
 func setRules(ctx context.Context, e *everywhere, out cli.Output, path string, rules []admin.Rule) error {
-	owners, err := query.Owners(ctx, e.client, path)
+	owners, err := multiread.Owners(ctx, e.client, path)
 	if err != nil {
 		return err
 	}

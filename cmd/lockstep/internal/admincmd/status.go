@@ -15,7 +15,7 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 	"lockstep/internal/localcluster"
 )
 
@@ -54,7 +54,7 @@ If several clusters divide the paths, it covers all of them, except with --wait.
 		}
 		timeout := conn.Timeout - conn.Timeout/5 // leave time for follow-up requests
 		if *wait > 0 {
-			conn.Timeout = max(conn.Timeout, *wait+query.StatusTimeout+timeout) // the last poll takes time, too
+			conn.Timeout = max(conn.Timeout, *wait+multiread.StatusTimeout+timeout) // the last poll takes time, too
 		}
 		err := conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			var federation *render.Federation
@@ -112,7 +112,7 @@ func explainMoves(ctx context.Context, c client.Target, cluster *render.Cluster)
 		return // nodes may be unreachable because this client has met a rival cluster
 	}
 	hasQuorum := func(n render.Node) bool { return n.Status != nil && n.Status.Quorum }
-	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, query.Unreachable) {
+	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, multiread.Unreachable) {
 		return
 	}
 	members, _ := leaderMembers(ctx, c) // only a leader with a quorum answers this

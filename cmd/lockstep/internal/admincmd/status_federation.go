@@ -11,7 +11,7 @@ import (
 	"lockstep/client/admin/federation"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 // federationStatus asks the other clusters of c's federation. timeout bounds the wait for each node.
@@ -49,10 +49,10 @@ func unknownRoutes(err error) admin.Finding {
 }
 
 func otherStatus(ctx context.Context, c *client.Cluster, timeout time.Duration) render.Cluster {
-	if err := query.Connect(ctx, c); err != nil {
+	if err := multiread.Connect(ctx, c); err != nil {
 		return render.Cluster{Cluster: c.Name(), Nodes: []render.Node{}, Problem: cli.Message(err)}
 	}
-	cluster := render.NewCluster(query.NodesWithin(ctx, c, timeout))
+	cluster := render.NewCluster(multiread.NodesWithin(ctx, c, timeout))
 	cluster.Cluster = c.Name()
 	explainMoves(ctx, c, &cluster)
 	cluster.Warnings = append(cluster.HealthWarnings(), cluster.Expiries(time.Now())...)

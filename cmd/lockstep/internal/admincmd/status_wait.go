@@ -9,7 +9,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 // errNotReady is returned by status if --wait expires.
@@ -29,8 +29,8 @@ func awaitReady(
 		}
 		missing = absentMembers(members)
 		if len(missing) == 0 { // otherwise a lost node would delay every poll
-			nodes := query.Statuses(ctx, c.Home(), nodesOf(members), timeout)
-			query.AskThroughEndpoint(ctx, c.Home(), nodes, timeout)
+			nodes := multiread.Statuses(ctx, c.Home(), nodesOf(members), timeout)
+			multiread.AskThroughEndpoint(ctx, c.Home(), nodes, timeout)
 			cluster = render.NewCluster(nodes)
 			if goal == (client.Position{}) {
 				goal = cluster.Position()
@@ -47,12 +47,12 @@ func awaitReady(
 			return cluster, missing, nil
 		}
 	}
-	return render.NewCluster(query.NodesWithin(ctx, c.Home(), timeout)), missing, nil
+	return render.NewCluster(multiread.NodesWithin(ctx, c.Home(), timeout)), missing, nil
 }
 
 // leaderMembers returns the members that the leader lists, or an error if no leader answers.
 func leaderMembers(ctx context.Context, c client.Target) ([]admin.MemberInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, query.StatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, multiread.StatusTimeout)
 	defer cancel()
 	return admin.New(c).ListMembers(ctx)
 }

@@ -9,7 +9,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 func deadlocksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -30,7 +30,7 @@ of the first owner was rejected, so that the others could continue.` + cli.Stale
 		if dot {
 			*read.Format = render.Table // DOT ignores the headings of clusters, which begin with #
 		}
-		return query.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
+		return multiread.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
 			var l render.Deadlocks
 			var err error
 			l.Deadlocks, l.Read, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)

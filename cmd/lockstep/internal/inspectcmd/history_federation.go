@@ -7,7 +7,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 // searchHistory searches the audit logs of all clusters, because records stay behind when a range moves. With an error, it may return
@@ -21,7 +21,7 @@ func searchHistory(ctx context.Context, c *client.Client, q admin.HistoryQuery) 
 		return nil, err
 	}
 	parts := make([]*admin.History, len(clusters))
-	errs := query.Each(clusters, func(i int, c *client.Cluster) (err error) {
+	errs := multiread.Each(clusters, func(i int, c *client.Cluster) (err error) {
 		parts[i], err = admin.New(c).History(ctx, q)
 		return err
 	})

@@ -9,7 +9,7 @@ import (
 	"lockstep/client/inspect"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 func locksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -42,8 +42,8 @@ longest queue, and --sort age with the oldest grant.` + limitHelp + cli.StaleHel
 		ctx, options := flags.Paged(conn.Timeout)
 		searched := search != inspect.LockSearch{}
 		search.Prefix, search.Order, search.Limit = cli.Prefix(args), inspect.LockOrder(order()), limit.get(*flags.Format)
-		return query.PrintAll(ctx, c, out, flags, search.Prefix, func(c *client.Cluster, out cli.Output, format render.Format) error {
-			l, err := query.Locks(ctx, c, search, options)
+		return multiread.PrintAll(ctx, c, out, flags, search.Prefix, func(c *client.Cluster, out cli.Output, format render.Format) error {
+			l, err := multiread.Locks(ctx, c, search, options)
 			if err != nil {
 				return err
 			}
@@ -98,8 +98,8 @@ with at most a minute left. Texts match in any place and ignore case.` + limitHe
 		}
 		searched := search != inspect.SessionSearch{}
 		search.Order, search.Limit = inspect.SessionOrder(order()), limit.get(*flags.Format)
-		return query.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
-			l, err := query.Sessions(ctx, c, cli.Prefix(args), search, options)
+		return multiread.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
+			l, err := multiread.Sessions(ctx, c, cli.Prefix(args), search, options)
 			if err == nil && len(l.Sessions) == 0 {
 				err = checkReadAccess(ctx, c, options)
 			}
@@ -143,13 +143,13 @@ Large trees are cut, with counts of the rest. A terminal gets 20 trees, and othe
 		if *flags.Format == render.Table && cli.IsTerminal(out.Stdout) {
 			trees = terminalTrees
 		}
-		return query.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
+		return multiread.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
 			if *tree {
 				return printTrees(ctx, c, out, format, cli.Prefix(args), trees, flags.Options())
 			}
 			var l render.Waiters
 			var err error
-			l.Waiters, err = query.Collect(c.ListWaiters(ctx, cli.Prefix(args), flags.Options()...), &l.Read)
+			l.Waiters, err = multiread.Collect(c.ListWaiters(ctx, cli.Prefix(args), flags.Options()...), &l.Read)
 			if err != nil {
 				return err
 			}
@@ -185,7 +185,7 @@ func printTrees(
 
 // checkReadAccess returns an error if the client may read no path at all. Nodes send such a client empty lists of sessions and
 // deadlocks, but refuse to list locks.
-func checkReadAccess(ctx context.Context, c query.LockLister, options []client.ReadOption) error {
-	_, _, err := query.Lock(ctx, c, "/", options...)
+func checkReadAccess(ctx context.Context, c multiread.LockLister, options []client.ReadOption) error {
+	_, _, err := multiread.Lock(ctx, c, "/", options...)
 	return err
 }

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 	"lockstep/cmd/lockstep/internal/top"
 )
 
@@ -58,7 +58,7 @@ callers that poll instead of waiting, as Redis clients do.`,
 			return err
 		}
 		defer c.Close()
-		sampler := &top.Sampler{Client: c, Nodes: query.Nodes, Prefix: cli.Prefix(args)}
+		sampler := &top.Sampler{Client: c, Nodes: multiread.Nodes, Prefix: cli.Prefix(args)}
 		if !once && *format == render.Table && cli.IsTerminal(out.Stdout) {
 			return top.Run(cmd.Context(), top.Config{Interval: every, Order: *order, Sample: sampler.Sample, Explain: cli.Message}, out.Stdout)
 		}

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/gateway/loopback"
+	"lockstep/gateway/uiproxy"
 	"lockstep/internal/clientconfig"
 	"lockstep/transport/certs"
 )
@@ -43,17 +43,17 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 		return err
 	}
 	defer c.Close()
-	listener, err := loopback.Listen(port)
+	listener, err := uiproxy.Listen(port)
 	if err != nil {
 		return cli.Usagef("lockstep ui: %v: choose another port with --port", err)
 	}
 	found := conn.Locate()
-	proxy := loopback.Proxy(loopback.Cluster{
+	proxy := uiproxy.Proxy(uiproxy.Cluster{
 		Addresses:   func() []string { return addressesOf(c, found) },
 		Credentials: func() (*certs.Credentials, error) { return credentialsOf(found) },
 	})
 	intro := "open this address in a browser; Ctrl-C stops the page"
-	server := loopback.Serve(listener, loopback.NewTickets(proxy, func(ticket string) {
+	server := uiproxy.Serve(listener, uiproxy.NewTickets(proxy, func(ticket string) {
 		out.Notef("%s", intro)
 		_, _ = fmt.Fprintf(out.Stdout, "http://%s/#/?ticket=%s\n", listener.Addr(), ticket)
 		intro = "a browser has used that address; if it was not yours, press Ctrl-C. To come in again:"

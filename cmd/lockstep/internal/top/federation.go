@@ -8,11 +8,11 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 // clusterTimeout bounds how long one cluster of a federation delays the sample of all. It leaves time after the wait for a silent node.
-const clusterTimeout = query.StatusTimeout + 3*time.Second
+const clusterTimeout = multiread.StatusTimeout + 3*time.Second
 
 // sampleAll joins the samples of all clusters of a federation.
 func (s *Sampler) sampleAll(ctx context.Context) (render.Top, error) {
@@ -31,8 +31,8 @@ func (s *Sampler) sampleAll(ctx context.Context) (render.Top, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	parts := make([]render.Top, len(clusters))
-	failed := errors.Join(query.Each(clusters, func(i int, c *client.Cluster) error {
-		err := query.Connect(ctx, c)
+	failed := errors.Join(multiread.Each(clusters, func(i int, c *client.Cluster) error {
+		err := multiread.Connect(ctx, c)
 		if err == nil {
 			parts[i], err = s.clusters[c.Name()].sampleOne(ctx, c)
 		}

@@ -1,4 +1,0 @@
-// Package capture records the messages between a client and the nodes. It converts the calls of a
-// traffic.Observer to events of a history, and decides nothing. The conversion of single messages is
-// generated from the protocol by tools/generate.
-package capture

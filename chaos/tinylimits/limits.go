@@ -1,0 +1,97 @@
+package tinylimits
+
+import (
+	"cmp"
+	"path"
+	"slices"
+)
+
+// Limit is a limit, or the size of a buffer.
+type Limit struct {
+	// Package is the directory that declares Name.
+	Package, Name string
+	// Min and Max are the range of its tiny values. A healthy cluster must work with each of them.
+	Min, Max int
+	// Configured says that Name is a part of a configuration. Otherwise it is a constant.
+	Configured bool
+	// Type is the type that the uses of a constant need, unless that is int.
+	Type string
+	// Files, if not empty, names the only files in which a constant changes, separated by spaces.
+	Files string
+}
+
+// String returns the name of the bound in plans, such as "tcp.maxPayload".
+func (b Limit) String() string { return path.Base(b.Package) + "." + b.Name }
+
+// Values has a value for each of All. 0 stands for that of production.
+type Values [len(All)]int
+
+// Or returns the value of the named bound, or usual if it has none. It panics if there is no such bound.
+func (v *Values) Or(name string, usual int) int {
+	i := slices.IndexFunc(All[:], func(b Limit) bool { return b.String() == name })
+	return cmp.Or(v[i], usual)
+}
+
+// All lists the bounds. It does not change.
+var All = [...]Limit{
+	{Package: "client", Name: "opsQueue", Min: 16, Max: 512},
+	{Package: "client", Name: "smallQueue", Min: 256, Max: 1024},
+	{Package: "client", Name: "maxOutstanding", Min: 1, Max: 8, Type: "uint64"},
+	{Package: "client", Name: "maxHeartbeatsPerBundle", Min: 1, Max: 3},
+	{Package: "client", Name: "MaxWatchBuffer", Min: 1, Max: 8},
+	{Package: "client", Name: "DefaultPageSize", Min: 1, Max: 4, Type: "uint32"},
+	{Package: "gateway/httpapi", Name: "maxBound", Min: 1, Max: 2},
+	{Package: "gateway/redis", Name: "bufferSize", Min: 32, Max: 512},
+	{Package: "gateway/redis", Name: "longPipeline", Min: 1, Max: 3},
+	{Package: "gateway/redis", Name: "windowSize", Min: 1, Max: 2},
+	{Package: "gateway/redis", Name: "maxConnsPerLink", Min: 1, Max: 2},
+	{Package: "gateway/redis", Name: "maxBatch", Min: 1, Max: 3, Files: "conn.go"},
+	{Package: "nodes/inspect/attempts", Name: "maxPaths", Min: 1, Max: 3, Type: "int64"},
+	{Package: "nodes/audit", Name: "chunkItems", Min: 1, Max: 4},
+	{Package: "nodes/group/expiry", Name: "silencesPerSecond", Min: 1, Max: 8},
+	{Package: "nodes/group/raftwire", Name: "chunkSize", Min: 32, Max: 1024},
+	{Package: "nodes/group/raftwire", Name: "maxIdleStreams", Min: 1, Max: 1},
+	{Package: "nodes/group/raftwire", Name: "pipelineDepth", Min: 1, Max: 4},
+	{Package: "nodes/group/raftwire", Name: "cacheEntries", Min: 1, Max: 8, Type: "uint64"},
+	{Package: "nodes/group/raftwire", Name: "maxCachedEntry", Min: 16, Max: 256},
+	{Package: "nodes/group/raftwire", Name: "MaxAppendEntries", Min: 2, Max: 8, Configured: true},
+	{Package: "nodes/group/watch", Name: "readEvents", Min: 1, Max: 8},
+	{Package: "nodes/group/watch", Name: "maxDeliveries", Min: 1, Max: 8},
+	{Package: "nodes/group/watch", Name: "listingBytes", Min: 1, Max: 256},
+	{Package: "nodes/group/watch", Name: "recordHolders", Min: 1, Max: 2},
+	{Package: "nodes/group/watch", Name: "writeBytes", Min: 1, Max: 256},
+	{Package: "nodes/group/watch", Name: "commands", Min: 1, Max: 2},
+	{Package: "nodes/group/watch", Name: "maxListings", Min: 1, Max: 2},
+	{Package: "nodes/group/watch", Name: "pruneThreshold", Min: 1, Max: 2},
+	{Package: "nodes/group/watch", Name: "FrameEvents", Min: 1, Max: 4, Configured: true},
+	{Package: "nodes/group/watch", Name: "ListingLocks", Min: 1, Max: 4, Configured: true},
+	{Package: "nodes/peerrpc", Name: "queueBytes", Min: 128, Max: 1024},
+	{Package: "nodes/serve", Name: "minPruneSize", Min: 1, Max: 4},
+	{Package: "nodes/serve", Name: "pruneBucketsAt", Min: 1, Max: 2},
+	{Package: "nodes/serve", Name: "maxHeartbeatBatches", Min: 1, Max: 4},
+	{Package: "nodes/serve", Name: "heartbeatBytes", Min: 256, Max: 1024},
+	{Package: "nodes/serve", Name: "maxUnsentBytes", Min: 1024, Max: 8192, Files: "ops.go order.go inbox.go"},
+	{Package: "nodes/serve", Name: "relayBytes", Min: 256, Max: 2048},
+	{Package: "nodes/serve", Name: "slowReaderBytes", Min: 1, Max: 64},
+	{Package: "nodes/serve", Name: "maxIgnored", Min: 2, Max: 8},
+	{Package: "nodes/serve", Name: "writeChunk", Min: 16, Max: 256},
+	{Package: "nodes/serve", Name: "maxReads", Min: 1, Max: 4},
+	{Package: "nodes/serve", Name: "largeSession", Min: 1, Max: 2},
+	{Package: "nodes/serve", Name: "pageBytes", Min: 64, Max: 512},
+	{Package: "nodes/fairshare", Name: "pruneThreshold", Min: 1, Max: 2},
+	{Package: "transport", Name: "firstReadBuffer", Min: 1, Max: 16},
+	{Package: "transport", Name: "readAhead", Min: 16, Max: 128},
+	{Package: "transport", Name: "freeBuffer", Min: 16, Max: 128},
+	{Package: "transport", Name: "keptBuffer", Min: 16, Max: 256},
+	{Package: "transport", Name: "smallFramesBeforeShrink", Min: 1, Max: 4},
+	{Package: "transport", Name: "smallWritesBeforeShrink", Min: 1, Max: 4},
+	{Package: "transport", Name: "maxIdleWorkers", Min: 1, Max: 2},
+	{Package: "transport/quic", Name: "maxPrefixed", Min: 1, Max: 64},
+	{Package: "transport/tcp", Name: "maxPayload", Min: 32, Max: 256, Files: "stream.go"},
+	{Package: "transport/tcp", Name: "record", Min: 1, Max: 128, Files: "send.go"},
+	{Package: "transport/tcp", Name: "clientWindow", Min: 16, Max: 512},
+	{Package: "transport/tcp", Name: "maxGrowth", Min: 4096, Max: 65536, Type: "int64"},
+	{Package: "transport/tcp", Name: "maxAnnounced", Min: 1, Max: 2},
+	{Package: "transport/tcp", Name: "keptBuffer", Min: 1, Max: 32},
+	{Package: "transport/tcp", Name: "Backlog", Min: 1, Max: 2, Configured: true},
+}

@@ -1,0 +1,123 @@
+package trafficlog
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/linearizability/history"
+)
+
+// requestOf converts a request to its history form, without the session's secret. Reads that no
+// oracle checks count as get-status.
+func requestOf(f *lockstepv1.ClientFrame) history.Command {
+	c := commandOf(f)
+	c.Kind = cmp.Or(c.Kind, history.CommandGetStatus)
+	switch b := f.GetBody().(type) {
+	case *lockstepv1.ClientFrame_SetValue:
+		c.Checked = b.SetValue.IfVersion != nil
+	case *lockstepv1.ClientFrame_AcquireLease:
+		c.SecretHash, c.Checked = SecretHash(b.AcquireLease.GetSecret()), b.AcquireLease.IfVersion != nil
+	case *lockstepv1.ClientFrame_ExtendLease:
+		c.SecretHash = SecretHash(b.ExtendLease.GetSecret())
+	case *lockstepv1.ClientFrame_ReleaseLease:
+		c.SecretHash = SecretHash(b.ReleaseLease.GetSecret())
+	}
+	switch r := f.GetSetRules(); {
+	case r.GetRemove():
+		c.Hierarchy = history.Unset
+	case r.GetHierarchy():
+		c.Hierarchy = history.On
+	case r != nil && r.Hierarchy != nil:
+		c.Hierarchy = history.Off
+	}
+	return c
+}
+
+// SecretHash returns what the log stores instead of a secret.
+func SecretHash(secret []byte) string {
+	hash := sha256.Sum256(secret)
+	return hex.EncodeToString(hash[:])
+}
+
+// responseOf converts a response to its history form. The view is empty unless the response is that of a
+// read.
+func responseOf(f *lockstepv1.NodeFrame) (history.Result, history.View) {
+	if r := resultOf(f); r.Kind != 0 {
+		return r, history.View{}
+	}
+	return history.Result{Kind: history.ResultView}, viewOf(f)
+}
+
+// viewOf converts the result of a read to its history form.
+func viewOf(f *lockstepv1.NodeFrame) history.View {
+	switch b := f.GetBody().(type) {
+	case *lockstepv1.NodeFrame_SessionState:
+		return sessionStateOf(b.SessionState)
+	case *lockstepv1.NodeFrame_Validated:
+		r := b.Validated
+		v := history.View{Position: positionOf(r.GetPosition()), Linearizable: true, Held: r.GetHeld()}
+		if r.GetGrant() != nil {
+			v.Grants, v.Remaining = []history.Grant{grantOf(r.GetGrant())}, []time.Duration{time.Duration(r.GetHoldRemainingNs())}
+		}
+		return v
+	case *lockstepv1.NodeFrame_LockList:
+		v := readInfo(b.LockList.GetInfo(), b.LockList.GetMore())
+		v.Locks = each(b.LockList.GetLocks(), lockOf)
+		for _, l := range v.Locks {
+			for i := range l.Holders {
+				l.Holders[i].Path = l.Path // the message has the path only once
+			}
+		}
+		return v
+	case *lockstepv1.NodeFrame_SessionList:
+		v := readInfo(b.SessionList.GetInfo(), b.SessionList.GetMore())
+		v.Sessions = each(b.SessionList.GetSessions(), sessionInfoOf)
+		return v
+	case *lockstepv1.NodeFrame_WaiterList:
+		v := readInfo(b.WaiterList.GetInfo(), b.WaiterList.GetMore())
+		v.Waiters = each(b.WaiterList.GetWaiters(), waiterOf)
+		return v
+	case *lockstepv1.NodeFrame_Status:
+		s := b.Status
+		return history.View{Node: s.GetNode(), Position: positionOf(s.GetPosition()), Age: -1}
+	default:
+		return history.View{Age: -1}
+	}
+}
+
+func sessionStateOf(r *lockstepv1.SessionState) history.View {
+	v := history.View{
+		Position: positionOf(r.GetPosition()), Linearizable: true,
+		Waiters: each(r.GetWaiters(), waiterOf), Ended: each(r.GetEnded(), waitOutcomeOf),
+	}
+	if r.GetSession() != nil {
+		v.Sessions = []history.SessionInfo{sessionInfoOf(r.GetSession())}
+	}
+	for _, g := range r.GetGrants() {
+		v.Grants = append(v.Grants, grantOf(g.GetGrant()))
+		v.Remaining = append(v.Remaining, time.Duration(g.GetHoldRemainingNs()))
+	}
+	return v
+}
+
+func readInfo(i *lockstepv1.ReadInfo, more bool) history.View {
+	return history.View{
+		Node: i.GetNode(), Position: positionOf(i.GetPosition()), Linearizable: i.GetLinearizable(),
+		Age: time.Duration(i.GetAgeNs()), More: more,
+	}
+}
+
+func positionOf(p *lockstepv1.Position) history.Position {
+	return history.Position{Index: p.GetIndex(), N: p.GetN()}
+}
+
+// each converts the elements of a repeated field.
+func each[M, T any](messages []M, convert func(M) T) (all []T) {
+	for _, m := range messages {
+		all = append(all, convert(m))
+	}
+	return all
+}

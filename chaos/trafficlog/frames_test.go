@@ -1,0 +1,61 @@
+package trafficlog
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/prototext"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/linearizability/history"
+)
+
+func TestRequestsBecomeCommands(t *testing.T) {
+	for text, want := range map[string]history.Command{
+		`acquire {header {session: 1 sequence: 2 seen_through {index: 3}} path: "/a" wait_ns: 4 and {path: "/b" mode: MODE_SHARED}}`: {
+			Kind: history.CommandAcquire, Session: 1, Sequence: 2, SeenThrough: history.Position{Index: 3}, Path: "/a", Wait: 4,
+			And: history.ListOf(history.LockRequest{Path: "/b", Mode: history.Shared}),
+		},
+		`bind_session {session: 1 secret: "s"}`: {Kind: history.CommandBindSession, Session: 1},
+
+		`set_value {data: "x"}`:        {Kind: history.CommandSetValue, Data: "x"},
+		`set_value {if_version: 0}`:    {Kind: history.CommandSetValue, Checked: true},
+		`set_rules {}`:                 {Kind: history.CommandSetRules},
+		`set_rules {hierarchy: true}`:  {Kind: history.CommandSetRules, Hierarchy: history.On},
+		`set_rules {hierarchy: false}`: {Kind: history.CommandSetRules, Hierarchy: history.Off},
+		`set_rules {remove: true}`:     {Kind: history.CommandSetRules, Hierarchy: history.Unset},
+		`list_rules {path: "/a"}`:      {Kind: history.CommandGetStatus},
+
+		`list_locks {prefix: "/a" after: "/a/b" consistency {stale_ns: -1}}`: {
+			Kind: history.CommandListLocks, Path: "/a", AfterPath: "/a/b", Stale: -1,
+		},
+	} {
+		var f lockstepv1.ClientFrame
+		require.NoError(t, prototext.Unmarshal([]byte(text), &f))
+		require.Equal(t, want, requestOf(&f), text)
+	}
+}
+
+func TestAnswersBecomeResultsOrViews(t *testing.T) {
+	read := history.Result{Kind: history.ResultView}
+	for text, want := range map[string]history.Response{
+		`rejection {reason: REASON_HELD holder {token: 7}}`: {
+			Result: history.Result{Kind: history.ResultRejected, Reason: history.ReasonHeld, Grant: history.Grant{Token: 7}},
+		},
+		`validated {held: true grant {token: 7} hold_remaining_ns: 5}`: {
+			Result: read,
+			View:   history.View{Linearizable: true, Held: true, Grants: []history.Grant{{Token: 7}}, Remaining: []time.Duration{5}},
+		},
+		`lock_list {locks {path: "/a" holders {token: 7}} more: true}`: {
+			Result: read,
+			View:   history.View{More: true, Locks: []history.Lock{{Path: "/a", Holders: []history.Grant{{Path: "/a", Token: 7}}}}},
+		},
+	} {
+		var f lockstepv1.NodeFrame
+		require.NoError(t, prototext.Unmarshal([]byte(text), &f))
+		var got history.Response
+		got.Result, got.View = responseOf(&f)
+		require.Equal(t, want, got, text)
+	}
+}

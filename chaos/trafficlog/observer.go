@@ -1,0 +1,76 @@
+package trafficlog
+
+import (
+	"sync/atomic"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/clienthooks"
+	"lockstep/linearizability/history"
+)
+
+// Observer records the messages of one client process. It is safe for concurrent use.
+type Observer struct {
+	process string
+	record  history.Recorder
+	now     func() time.Duration
+	// base is added to call numbers, because each incarnation of a process counts from 1.
+	base uint64
+	// dialed counts the clients that this one has made for single clusters. Each of them counts its calls from 1, too.
+	dialed *atomic.Uint64
+}
+
+var _ clienthooks.Observer = (*Observer)(nil)
+
+// New returns an observer for one incarnation, counted from 1, of the named client process. now
+// returns true time.
+func New(process string, incarnation uint64, record history.Recorder, now func() time.Duration) *Observer {
+	return &Observer{process: process, record: record, now: now, base: (incarnation - 1) << 32, dialed: new(atomic.Uint64)}
+}
+
+// Dialed implements clienthooks.Observer.
+func (o *Observer) Dialed(cluster string) clienthooks.Observer {
+	const shift = 48
+	inner := *o
+	inner.record = history.RecorderIn{Cluster: cluster, Next: o.record}
+	inner.base = o.base%(1<<shift) + o.dialed.Add(1)<<shift
+	return &inner
+}
+
+// Now implements clienthooks.Observer.
+func (o *Observer) Now() time.Duration { return o.now() }
+
+// Request records a request that the client sends.
+func (o *Observer) Request(s clienthooks.Sending) {
+	o.record.Record(history.Request{
+		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Command: requestOf(s.Frame),
+	})
+}
+
+// Response records the response to a request.
+func (o *Observer) Response(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
+	result, view := responseOf(f)
+	o.record.Record(history.Response{
+		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Result: result, View: view,
+	})
+}
+
+// Acknowledged records when the client sent the message that extended a session.
+func (o *Observer) Acknowledged(a clienthooks.Acknowledgement) {
+	o.record.Record(history.Sent{
+		Client: o.process, Session: a.Session, What: history.Beat(a.What),
+		Sending: a.Sent, TTL: a.TTL, Grace: a.Grace, Behind: a.Behind,
+	})
+}
+
+// SessionChanged records a change in the client's view of its session.
+func (o *Observer) SessionChanged(c clienthooks.SessionChange) {
+	e := history.Session{
+		Client: o.process, Session: c.Session, State: history.SessionState(c.State),
+		TTL: c.TTL, Grace: c.Grace,
+	}
+	if c.Cause != nil {
+		e.Cause = c.Cause.Error()
+	}
+	o.record.Record(e)
+}

@@ -1,0 +1,71 @@
+package multiread
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
+	"lockstep/nodes/nodestest"
+)
+
+func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c, _ := cluster.Connect(t)
+		const leases = 300 // their values fill more than one page
+		for i := range leases {
+			r := client.LeaseRequest{
+				Path: fmt.Sprint("/own/", i*7%leases), Label: "job", Value: make([]byte, 4096), TTL: time.Duration(1+i%9) * time.Hour,
+			}
+			if i%2 == 1 {
+				r.And = []client.LockRequest{{Path: "/shared", Mode: client.ModeShared}}
+			}
+			_, err := c.AcquireLease(t.Context(), r)
+			require.NoError(t, err)
+			cluster.Sleep(time.Millisecond)
+		}
+		_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/own/99"}, client.WithWait(0))
+		require.ErrorIs(t, err, client.ErrHeld)
+
+		var paths [3][]string
+		for i, limit := range []int{20, 290, 0} {
+			l, err := Locks(t.Context(), c.Home(), inspect.LockSearch{Client: "JOB", Limit: limit}, nil)
+			require.NoError(t, err)
+			require.Equal(t, []any{uint64(leases + 1), limit != 0}, []any{l.Total, l.Read.More})
+			for _, lock := range l.Locks {
+				paths[i] = append(paths[i], lock.Path)
+				require.True(t, lock.Path != "/shared" || len(lock.Holders)+int(lock.MoreHolders) == leases/2)
+				require.True(t, limit != 0 || lock.MoreHolders == 0)
+			}
+		}
+		require.Equal(t, [3][]string{paths[2][:20], paths[2][:290], paths[2][:leases+1]}, paths)
+		for _, limit := range []int{290, 0} {
+			_, err := Locks(t.Context(), c.Home(), inspect.LockSearch{Order: inspect.LocksByAge, Limit: limit}, nil)
+			require.ErrorContains(t, err, "--sort can return only the first")
+		}
+		for _, s := range []inspect.LockSearch{{Order: inspect.LocksByWaiters, Limit: 20}, {Order: inspect.LocksByWaiters, Path: "9"}} {
+			l, err := Locks(t.Context(), c.Home(), s, nil)
+			require.NoError(t, err)
+			require.Equal(t, "/own/99", l.Locks[0].Path)
+			require.Equal(t, s.Limit != 0, l.Read.More)
+		}
+		for _, order := range []inspect.SessionOrder{inspect.SessionsByNumber, inspect.SessionsByRemaining, inspect.SessionsByGrants} {
+			some, err := Sessions(t.Context(), c.Home(), "/", inspect.SessionSearch{Order: order, Limit: 50}, nil)
+			require.NoError(t, err)
+			all, err := Sessions(t.Context(), c.Home(), "/own", inspect.SessionSearch{Order: order}, nil)
+			require.NoError(t, err)
+			for i := range 50 {
+				require.Equal(t, some.Sessions[i].Session, all.Sessions[i].Session)
+			}
+		}
+		l, err := Sessions(t.Context(), c.Home(), "/shared", inspect.SessionSearch{Client: "job"}, nil)
+		require.NoError(t, err)
+		require.Len(t, l.Sessions, leases/2)
+	})
+}

@@ -1,2 +1,0 @@
-// Package query combines several reads into one result, for commands of different groups. It changes nothing in the cluster.
-package query

@@ -1,0 +1,109 @@
+package uiproxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"lockstep/transport/certs"
+)
+
+const (
+	// dialTimeout limits the search for a node.
+	dialTimeout = 5 * time.Second
+	// headStart is how long a node has to answer before the next one is tried as well.
+	headStart = 250 * time.Millisecond
+)
+
+// Cluster says how to reach the nodes. Both functions are called for each new connection, from any goroutine.
+type Cluster struct {
+	Addresses   func() []string
+	Credentials func() (*certs.Credentials, error)
+}
+
+// proxy returns a handler that passes each request to a node of one cluster.
+func (f *federation) proxy(to Cluster) http.Handler {
+	d := &dialer{Cluster: to}
+	return &httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(&url.URL{Scheme: "https", Host: certs.NodeServerName})
+			// Java asks for an upgrade to HTTP/2 by default. HTTP/2 itself forbids these headers.
+			r.Out.Header.Del("Upgrade")
+			r.Out.Header.Del("Connection")
+			if origins := r.In.Header["Origin"]; origins != nil { // the node judges it, even if the header Connection names it
+				r.Out.Header["Origin"] = origins
+			}
+			if r.In.URL.Path == routesPath { // inspect reads the response
+				r.Out.Header.Del("Accept-Encoding")
+			}
+		},
+		ModifyResponse: f.inspect,
+		Transport: &http.Transport{
+			ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 3 * time.Second},
+			IdleConnTimeout: 5 * time.Second, DialTLSContext: d.dial,
+		},
+		ErrorLog: log.New(io.Discard, "", 0),
+		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
+			f.announce(w.Header())
+			reject(w, r, connect.CodeUnavailable, "unknown_outcome", fmt.Errorf("no node answered: retry the request (%w)", err))
+		},
+	}
+}
+
+type dialer struct {
+	Cluster
+	// turn makes each search begin at another node. One that is cut off from its leader hangs up, but would be found first again.
+	turn atomic.Uint32
+}
+
+// dial returns a connection to the node that answers first.
+func (d *dialer) dial(ctx context.Context, network, _ string) (net.Conn, error) {
+	own, err := d.Credentials()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	addresses := d.Addresses()
+	connected := make(chan net.Conn)
+	failed := make(chan error, len(addresses))
+	attempt := func(address string) {
+		conn, err := (&tls.Dialer{Config: own.ClientTLS("h2")}).DialContext(ctx, network, address)
+		if err != nil {
+			failed <- err
+			return
+		}
+		select {
+		case connected <- conn:
+		case <-ctx.Done():
+			_ = conn.Close()
+			failed <- ctx.Err()
+		}
+	}
+	first := int(d.turn.Add(1) - 1)
+	err = errors.New("no node is known")
+	for started, failures := 0, 0; failures < len(addresses); started++ {
+		if started < len(addresses) {
+			go attempt(addresses[(first+started)%len(addresses)])
+		}
+		select {
+		case conn := <-connected:
+			return conn, nil
+		case err = <-failed:
+			failures++
+		case <-time.After(headStart): //nolint:forbidigo // real sockets, which are never simulated
+		}
+	}
+	return nil, err
+}

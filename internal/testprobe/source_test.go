@@ -1,0 +1,117 @@
+package testprobe
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// uses maps a name of this package to the folders whose code passes it to a function of this
+// package, one folder for each call.
+type uses map[string][]string
+
+// sources finds the coverage marks of production files.
+func sources(t *testing.T) (reached uses) {
+	t.Helper()
+	reached = uses{}
+	require.NoError(t, filepath.WalkDir("../..", func(file string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (strings.HasPrefix(entry.Name(), ".") && entry.Name() != ".." ||
+			slices.Contains([]string{"testdata", "tools", "bin", "data"}, entry.Name())):
+			return filepath.SkipDir
+		case !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
+			return nil
+		}
+		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		folder := strings.TrimPrefix(path.Dir(filepath.ToSlash(file)), "../../")
+		ast.Inspect(parsed, func(n ast.Node) bool {
+			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 1 && ofProbe(call.Fun) == "Reached" {
+				reached.add(call.Args[0], folder)
+			}
+			return true
+		})
+		return nil
+	}))
+	return reached
+}
+
+func (u uses) add(argument ast.Expr, folder string) {
+	name := ofProbe(argument)
+	u[name] = append(u[name], folder)
+}
+
+// ofProbe returns the name if e is an identifier of this package, else "".
+func ofProbe(e ast.Expr) string {
+	if s, ok := e.(*ast.SelectorExpr); ok {
+		if x, ok := s.X.(*ast.Ident); ok && x.Name == "testprobe" {
+			return s.Sel.Name
+		}
+	}
+	return ""
+}
+
+// declared returns the constants of a type that this package declares. In an iota block, a constant
+// has the type of the one before it.
+func declared(t *testing.T, kind string) (names []string) {
+	t.Helper()
+	files, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	for _, file := range files {
+		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+		require.NoError(t, err)
+		for _, d := range parsed.Decls {
+			block, ok := d.(*ast.GenDecl)
+			if !ok || block.Tok != token.CONST {
+				continue
+			}
+			current := ""
+			for _, spec := range block.Specs {
+				value := spec.(*ast.ValueSpec)
+				if id, ok := value.Type.(*ast.Ident); ok {
+					current = id.Name
+				} else if len(value.Values) > 0 {
+					current = ""
+				}
+				for _, name := range value.Names {
+					if current == kind && name.IsExported() {
+						names = append(names, name.Name)
+					}
+				}
+			}
+		}
+	}
+	return names
+}
+
+func TestEveryMarkIsReachedSomewhere(t *testing.T) {
+	reached := sources(t)
+	marks := declared(t, "Mark")
+	require.Len(t, marks, int(lastMark))
+	for _, name := range marks {
+		assert.NotEmpty(t, reached[name], "nothing reaches the mark %s", name)
+	}
+	for name, folders := range reached {
+		assert.Contains(t, marks, name, "reached in %v; hand a constant of this package to Reached", folders)
+	}
+	for m, sentence := range markNames {
+		pkg, _, _ := strings.Cut(sentence, ": ")
+		somewhere := slices.ContainsFunc(reached[marks[m]], func(folder string) bool {
+			return strings.HasSuffix(folder, pkg) || strings.Contains(folder+"/", pkg+"/")
+		})
+		assert.True(t, somewhere, "%q is reached in %v", sentence, reached[marks[m]])
+	}
+}

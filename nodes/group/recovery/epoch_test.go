@@ -1,0 +1,166 @@
+package recovery
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"log/slog"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
+)
+
+var (
+	noon  = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
+	quiet = slog.New(slog.DiscardHandler)
+)
+
+func restored(t require.TestingT, v *engine.View) *engine.Engine {
+	var b bytes.Buffer
+	require.NoError(t, v.WriteSnapshot(&b))
+	e, err := engine.Restore(&b, engine.Config{})
+	require.NoError(t, err)
+	return e
+}
+
+// used returns the state of an epoch that has issued some tokens.
+func used(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) State {
+	e := engine.New(engine.DefaultConfig(1))
+	if epoch > 1 {
+		view, err := e.Renew(epoch, 0 /* keepLeases */)
+		require.NoError(t, err)
+		e = restored(t, view)
+	}
+	e.Apply(engine.Entry{Index: e.Index() + 1, Term: 1, Batch: engine.Batch{Commands: []engine.Command{
+		&engine.OpenSession{SecretHash: [32]byte{1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"},
+	}}})
+	for i := range tokens {
+		e.Apply(engine.Entry{Index: e.Index() + 1, Term: 1, Batch: engine.Batch{Commands: []engine.Command{&engine.Acquire{
+			Request: engine.Request{Session: 1, Sequence: i + 1, AckedThrough: i},
+			Owner:   engine.OwnerID(i + 1), Path: "/a", Mode: engine.Shared,
+		}}}})
+	}
+	return State{Engine: e, Index: e.Index(), Term: 1, Saved: saved}
+}
+
+func begin(t require.TestingT, s State, now time.Time, above uint64) (Begun, State) {
+	disk := memstore.New()
+	stores := raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}
+	begun, err := Begin(stores, s, Config{
+		Cluster: "c", Node: "n1", Members: map[string]string{"n1": "a:1"}, Now: now, AboveToken: above, Rand: rand.New(rand.NewPCG(1, 2)),
+	})
+	require.NoError(t, err)
+	next, _, err := Read(stores, engine.DefaultLimits(), quiet)
+	require.NoError(t, err)
+	return begun, next
+}
+
+// However wrong earlier clocks were, and however many tokens were issued after a state was saved, an epoch
+// begins above all of them. Each step restores the first state again, or the latest one.
+func TestProp_EpochsNeverOverlap(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		now := noon
+		first := func() State { return used(t, 1, 3, noon) }
+		latest := first()
+		highest := uint64(latest.Engine.LastToken())
+		for range rapid.IntRange(1, 5).Draw(t, "restores") {
+			passed := rapid.Int64Range(1, int64(365*24*time.Hour/time.Second)).Draw(t, "seconds")
+			now = now.Add(time.Duration(passed) * time.Second)
+			// Meanwhile, the cluster issued as many tokens as it may.
+			highest += uint64(passed) * (engine.TokensPerEpoch - 1)
+			s := latest
+			if rapid.Bool().Draw(t, "the first one") {
+				s = first()
+			}
+			begun, next := begin(t, s, now, 0)
+			require.Greater(t, begun.FirstToken, highest)
+			require.Less(t, begun.FirstToken, uint64(1)<<53, "every JSON parser can read it")
+			latest, highest = next, begun.FirstToken
+			latest.Saved = now
+		}
+	})
+}
+
+func TestClockIsChecked(t *testing.T) {
+	_, err := Next(used(t, 1, 1, noon), noon.Add(-time.Hour), 0)
+	require.ErrorIs(t, err, ErrClock)
+	require.ErrorContains(t, err, "2026-05-01 11:00:00")
+	same, err := Next(used(t, 1, 1, noon), noon.Add(-time.Minute), 0)
+	require.NoError(t, err, "clocks differ a little")
+	assert.EqualValues(t, noon.Add(-time.Minute).Unix(), same)
+
+	// An earlier clock was a year ahead.
+	ahead := uint64(noon.Add(365 * 24 * time.Hour).Unix())
+	next, err := Next(used(t, ahead, 5, noon), noon.Add(time.Hour), 0)
+	require.NoError(t, err)
+	assert.Equal(t, ahead+3600, next, "as if that clock still ran")
+
+	again := used(t, 1, 5, noon) // the same state as before that restore
+	again.Later = ahead
+	next, err = Next(again, noon.Add(time.Hour), 0)
+	require.NoError(t, err)
+	assert.Equal(t, ahead+3600, next, "the audit log knows of that restore")
+
+	token := uint64(engine.FirstToken(ahead)) + 77
+	next, err = Next(used(t, 1, 1, noon), noon, token)
+	require.NoError(t, err)
+	assert.Greater(t, uint64(engine.FirstToken(next)), token)
+	next, err = Next(used(t, 1, 1, noon.Add(365*24*time.Hour)), noon, token)
+	require.NoError(t, err, "the clock was ahead when the state was saved, but the token is known")
+	assert.Greater(t, uint64(engine.FirstToken(next)), token)
+}
+
+func TestMembersAreChecked(t *testing.T) {
+	for name, members := range map[string]map[string]string{
+		"without the node": {"n2": "a:1"}, "no address": {"n1": "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := memstore.New()
+			_, err := Begin(raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}, used(t, 1, 1, noon), Config{
+				Cluster: "c", Node: "n1", Members: members, Now: noon, Rand: rand.New(rand.NewPCG(1, 2)),
+			})
+			require.ErrorIs(t, err, ErrMembers)
+		})
+	}
+}
+
+func TestDiskWithDataIsLeftAlone(t *testing.T) {
+	disk := memstore.New()
+	stores := raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}
+	cfg := Config{Cluster: "c", Node: "n1", Members: map[string]string{"n1": "a:1"}, Now: noon, Rand: rand.New(rand.NewPCG(1, 2))}
+	_, err := Begin(stores, used(t, 1, 1, noon), cfg)
+	require.NoError(t, err)
+	_, err = Begin(stores, used(t, 1, 1, noon), cfg)
+	require.ErrorIs(t, err, raftwire.ErrHasState)
+	empty := memstore.New()
+	_, _, err = Read(raftwire.Stores{Log: empty, Stable: empty, Snapshots: empty}, engine.DefaultLimits(), quiet)
+	require.ErrorIs(t, err, ErrEmpty)
+}
+
+func TestOperatorLearnsHowLongOldHoldersStay(t *testing.T) {
+	text := Kept{Sessions: time.Minute, Leases: time.Hour}.Explain(0 /* keepLeases */)
+	assert.Regexp(t, "Old sessions .* 1m0s after", text)
+	assert.Regexp(t, "Old leases .* 1h0m0s after", text)
+	assert.NotContains(t, Kept{}.Explain(0 /* keepLeases */), "keep their locks")
+}
+
+func TestEntryThatCannotBeAppliedIsAnError(t *testing.T) {
+	// The entry has a valid trailer: its index, term, type, format version and checksum.
+	data := binary.BigEndian.AppendUint64([]byte("of a later version"), 1)
+	data = binary.BigEndian.AppendUint64(data, 1)
+	data = append(data, byte(raft.LogCommand), 1)
+	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
+	disk := memstore.New()
+	require.NoError(t, disk.StoreLog(&raft.Log{Index: 1, Term: 1, Data: data}))
+	_, _, err := Read(raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}, engine.DefaultLimits(), quiet)
+	require.ErrorContains(t, err, "entry 1 of term 1 cannot be applied")
+}

@@ -1,0 +1,171 @@
+package raftcaveats
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/group/raftwire"
+	"lockstep/sim/disk"
+)
+
+// U5: the disk of a leader stalls. The leader keeps sending heartbeats, so it stays leader for
+// hours, and no entry is committed.
+func TestU5_PlainLeaderStaysThoughItsDiskStalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		n1.disk.Stall()
+		committed := n1.raft.CommitIndex()
+		n1.raft.Apply([]byte("waits"), 0)
+		mono.Sleep(10 * time.Minute)
+		for _, n := range c.all() {
+			_, leader := n.raft.LeaderWithID()
+			require.EqualValues(t, "n1", leader, "%s follows it", n.name)
+		}
+		require.Equal(t, committed, n1.raft.CommitIndex())
+		n1.disk.Restore()
+	})
+}
+
+// TestU5_OursHaltsWhenItsDiskStalls runs the same schedule with our wiring.
+func TestU5_OursHaltsWhenItsDiskStalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newWired(t, 3)
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		begun := mono.Now()
+		n1.disk.Stall()
+		waits := n1.raft.Propose([]byte("waits"))
+		require.Contains(t, <-n1.halted, "the disk is stalled")
+		require.Equal(t, raftwire.DefaultConfig().WriteDeadline, mono.Since(begun))
+		n1.crash()
+		_, _, err := waits.Wait()
+		require.ErrorIs(t, err, raftwire.ErrUnknownOutcome)
+		require.NoError(t, c.leader().propose("meanwhile"))
+		n1.disk.Restore()
+		n1.start()
+		require.NoError(t, c.leader().propose("after"))
+		c.agreed("after")
+	})
+}
+
+// U8: a sync fails and the proposer gets an error, but the entry is on the disk and is committed
+// all the same.
+func TestU8_PlainCommitsWhatItSaidHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		c.setRule(func(m message) fate { return fate{lost: m.from != "n1"} })
+		n1.disk.FailSyncs()
+		require.ErrorIs(t, n1.apply("told that it failed"), disk.ErrSync)
+		n1.disk.Restore()
+		n1.disk.OnCrash(disk.CrashKeeps)
+		n1.disk.Crash()
+		n1.restart()
+		c.until("n1 leads again", func() bool { return n1.leads() && n1.apply("after") == nil })
+		for _, n := range c.all() {
+			c.until("it has applied what came after", func() bool { return n.fsm.has("after") })
+			require.True(t, n.fsm.has("told that it failed"))
+		}
+	})
+}
+
+// U8: after one failed sync, a node's log contains entries that Raft does not know. From then on
+// every append fails.
+func TestU8_PlainFollowerIsWedgedByOneFailedSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		c.start()
+		n1, n2, n3 := c.nodes["n1"], c.nodes["n2"], c.nodes["n3"]
+		n1.disk.FailSyncs()
+		require.ErrorIs(t, n1.apply("told that it failed"), disk.ErrSync)
+		n1.disk.Restore()
+		require.NoError(t, c.leaderOf(n2, n3).apply("after"))
+		mono.Sleep(10 * time.Minute)
+		require.False(t, n1.fsm.has("after"))
+		require.True(t, n3.fsm.has("after"))
+	})
+}
+
+const childVar = "EDGES_CHILD"
+
+// U8: Raft panics if it cannot write the term.
+func TestU8_PlainPanicsWhenTheTermCannotBeWritten(t *testing.T) {
+	if os.Getenv(childVar) != "" {
+		c := newPlain(t, 1)
+		c.tune = func(cfg *raft.Config) {
+			cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = hasty, hasty, hasty
+		}
+		n1 := c.nodes["n1"]
+		n1.start()
+		require.NoError(t, n1.raft.BootstrapCluster(raft.Configuration{
+			Servers: []raft.Server{{ID: "n1", Address: "n1"}},
+		}).Error())
+		n1.disk.FailSyncs()
+		<-mono.After(time.Minute)
+		return
+	}
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$")
+	child.Env = append(os.Environ(), childVar+"=1")
+	out, err := child.CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "panic: failed to save current term")
+}
+
+// TestU8_OursHaltsAndTellsTheTruth checks that no store error reaches Raft, and that the proposer
+// either learns that the outcome is unknown or gets no response.
+func TestU8_OursHaltsAndTellsTheTruth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newWired(t, 3)
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		n1.disk.FailSyncs()
+		perhaps := n1.raft.Propose([]byte("perhaps"))
+		require.Contains(t, <-n1.halted, "outcome is unknown")
+		n1.crash()
+		_, _, err := perhaps.Wait()
+		require.ErrorIs(t, err, raftwire.ErrUnknownOutcome)
+		n1.disk.Restore()
+		require.NoError(t, c.leader().propose("meanwhile"))
+		n1.start()
+		require.NoError(t, c.leader().propose("after"))
+		c.agreed("after")
+	})
+}
+
+// TestU8_OursHaltsAtARottenEntry damages a byte of an entry that a lagging follower needs.
+func TestU8_OursHaltsAtARottenEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newWiredOn(t, 1, disk.Config{})
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		for range 20 {
+			require.NoError(t, n1.propose("something"))
+		}
+		n1.crash()
+		halted := false
+		for range 100 { // some bytes of the files are not read, or say when an entry was appended
+			require.NotEmpty(t, n1.disk.Rot(disk.PartLog))
+			halted = n1.startRotten()
+			if halted {
+				break
+			}
+			n1.crash()
+		}
+		require.True(t, halted)
+	})
+}

@@ -1,0 +1,132 @@
+package raftcaveats
+
+import (
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/group/raftwire"
+)
+
+// U1: a heartbeat of the next leader changes the term of a leader whose main loop has not noticed.
+// An entry proposed to the old leader now gets the new term. Two different entries then have the
+// same index and term, and the logs diverge forever without Raft detecting it.
+func TestU1_PlainDivergesWhenAHeartbeatOvertakes(t *testing.T) {
+	for range 10 {
+		if heartbeatOvertakes(t) {
+			return
+		}
+	}
+	require.Fail(t, "the old leader's loop has noticed each time")
+}
+
+// heartbeatOvertakes reports whether the proposal came before the old leader's loop checked its
+// state. The loop also checks it when one of its timers fires.
+func heartbeatOvertakes(t *testing.T) (overtaken bool) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		c.start()
+		n1, n2 := c.nodes["n1"], c.nodes["n2"]
+		require.NoError(t, n1.apply("before"))
+
+		// The request of a leadership transfer is delayed until the leader gives up the transfer.
+		elect := make(chan struct{})
+		c.setRule(func(m message) fate {
+			if _, ok := m.request.(*raft.TimeoutNowRequest); ok {
+				return fate{late: elect}
+			}
+			return fate{}
+		})
+		require.Error(t, n1.raft.LeadershipTransferToServer("n2", "n2").Error())
+		c.until("n1 takes proposals again", func() bool { return n1.apply("again") == nil })
+
+		// The request arrives while only heartbeats reach the old leader, and nothing leaves it.
+		// The test proposes an entry at the first heartbeat.
+		heal := make(chan struct{})
+		var once sync.Once
+		proposed := make(chan raft.ApplyFuture, 1)
+		c.setRule(func(m message) fate {
+			switch {
+			case m.from == "n1" || m.to == "n1" && !m.heartbeat():
+				return fate{held: heal}
+			case m.to == "n1":
+				return fate{then: func() { once.Do(func() { proposed <- n1.raft.Apply([]byte("of nobody's term"), 0) }) }}
+			}
+			return fate{}
+		})
+		synctest.Wait() // for requests in flight
+		close(elect)
+		lost := <-proposed
+		require.Equal(t, n2.raft.CurrentTerm(), n1.raft.CurrentTerm())
+		synctest.Wait()
+		close(heal)
+		if errors.Is(lost.Error(), raft.ErrNotLeader) {
+			return
+		}
+		overtaken = true
+		require.ErrorIs(t, lost.Error(), raft.ErrLeadershipLost)
+		require.NoError(t, n2.apply("after"))
+		c.until("n1 has applied what n2 proposed", func() bool { return n1.fsm.has("after") })
+
+		require.True(t, n1.fsm.has("of nobody's term"), "n1 has applied an entry")
+		require.False(t, n2.fsm.has("of nobody's term"), "that its leader never had")
+		index := n1.fsm.all()[len(n1.fsm.all())-2].Index
+		var ours, theirs raft.Log
+		require.NoError(t, n1.log.GetLog(index, &ours))
+		require.NoError(t, n2.log.GetLog(index, &theirs))
+		require.Equal(t, ours.Term, theirs.Term)
+		require.NotEqual(t, ours.Type, theirs.Type, "the same index and term, another entry")
+		mono.Sleep(time.Minute)
+		require.True(t, n1.fsm.has("of nobody's term"), "it never heals")
+	})
+	return overtaken
+}
+
+// TestU1_OursStepsDownAtAHeartbeat runs the same schedule with our wiring. The heartbeat takes the
+// same path as all requests, so the old leader has stepped down before the proposal arrives.
+func TestU1_OursStepsDownAtAHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newWired(t, 3)
+		defer c.stop()
+		c.start()
+		n1, n2 := c.nodes["n1"], c.nodes["n2"]
+		require.NoError(t, n1.propose("before"))
+
+		elect := make(chan struct{})
+		c.setRule(func(r request) <-chan struct{} {
+			if r.kind == kindTimeoutNow {
+				return elect
+			}
+			return nil
+		})
+		go n1.raft.Transfer(t.Context(), "n2") //nolint:errcheck // its request is delayed
+		mono.Sleep(100 * time.Millisecond)
+		heal := make(chan struct{})
+		c.setRule(func(r request) <-chan struct{} {
+			if r.from == "n1" || r.to == "n1" && !r.heartbeat() {
+				return heal
+			}
+			return nil
+		})
+		close(elect)
+		c.until("n2 leads and its heartbeat has reached n1", func() bool {
+			synctest.Wait()
+			return n2.raft.Leading() && n1.raft.Term() == n2.raft.Term()
+		})
+		lost := n1.raft.Propose([]byte("of nobody's term"))
+		synctest.Wait()
+		close(heal)
+		_, _, err := lost.Wait()
+		require.ErrorIs(t, err, raftwire.ErrNotLeader)
+		require.NoError(t, n2.propose("after"))
+		c.agreed("after")
+		require.False(t, n1.machine.has("of nobody's term"))
+	})
+}

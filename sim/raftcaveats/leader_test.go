@@ -1,0 +1,199 @@
+package raftcaveats
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+)
+
+// U6: VerifyLeader counts every response that arrives after it was called, whatever request the
+// answer belongs to. The followers answer heartbeats, but the responses are delayed. Another leader
+// is elected and commits an entry. Then the old leader calls VerifyLeader, the old answers arrive,
+// and VerifyLeader confirms its leadership. Our wiring numbers its quorum checks: see nodes/group/quorum.
+func TestU6_PlainConfirmsALeaderThatIsNone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		c.start()
+		n1, n2, n3 := c.nodes["n1"], c.nodes["n2"], c.nodes["n3"]
+		elect, responses := make(chan struct{}), make(chan struct{})
+		c.setRule(func(m message) fate {
+			if _, ok := m.request.(*raft.TimeoutNowRequest); ok {
+				return fate{late: elect}
+			}
+			return fate{}
+		})
+		require.Error(t, n1.raft.LeadershipTransferToServer("n2", "n2").Error())
+		c.until("n1 takes proposals again", func() bool { return n1.apply("before") == nil })
+		synctest.Wait() // n2 has the entry, too, or it would lose its election
+		never := make(chan struct{})
+		c.setRule(func(m message) fate {
+			switch {
+			case m.from == "n1" && m.heartbeat():
+				return fate{responseHeld: responses}
+			case m.from == "n1" || m.to == "n1":
+				return fate{held: never}
+			}
+			return fate{}
+		})
+		mono.Sleep(250 * time.Millisecond) // heartbeats are at most 200 ms apart
+		close(elect)
+		synctest.Wait()
+		require.NoError(t, c.leaderOf(n2, n3).apply("newer"))
+		verified := n1.raft.VerifyLeader()
+		synctest.Wait()
+		close(responses)
+		require.NoError(t, verified.Error(), "n1 is told that it leads")
+		require.False(t, n1.fsm.has("newer"), "and would serve a read that lacks this")
+		close(never)
+	})
+}
+
+// loseAndRegain makes n1 lose its leadership and regain it, with no other leader in between.
+func (c *plain) loseAndRegain() {
+	c.t.Helper()
+	n1 := c.nodes["n1"]
+	c.setRule(func(message) fate { return fate{lost: true} })
+	c.until("n1 has lost its leadership", func() bool { return !n1.leads() })
+	c.setRule(func(m message) fate { return fate{lost: m.from != "n1"} })
+	c.until("n1 leads again", n1.leads)
+	c.setRule(nil)
+}
+
+// U10: a leader may commit a decision in a later term than the one in which it was made, because an
+// entry gets the term of its dispatch.
+func TestU10_PlainCommitsADecisionOfAnEarlierTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		require.True(t, n1.leads())
+		decided := n1.raft.CurrentTerm()
+		c.loseAndRegain()
+		require.NoError(t, n1.apply("a session is dead"))
+		last := n1.fsm.all()[len(n1.fsm.all())-1]
+		require.Equal(t, "a session is dead", last.Data)
+		require.Greater(t, last.Term, decided)
+	})
+}
+
+// TestU10_OursTellsTheTermOfAnEntry checks that the state machine learns the term of each entry, so
+// that the engine can reject a decision from another term.
+func TestU10_OursTellsTheTermOfAnEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newWired(t, 3)
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		decided := n1.raft.Term()
+		later := make(chan struct{})
+		c.setRule(func(request) <-chan struct{} { return later })
+		c.until("n1 has lost its leadership", func() bool { return !n1.raft.Leading() })
+		c.setRule(func(r request) <-chan struct{} {
+			if r.from == "n1" {
+				return nil
+			}
+			return later
+		})
+		c.until("n1 leads again", func() bool { return n1.propose("here again") == nil })
+		c.setRule(nil)
+		close(later)
+		p := n1.raft.Propose([]byte("a session is dead"))
+		_, _, err := p.Wait()
+		require.NoError(t, err)
+		require.Greater(t, p.Term(), decided)
+		c.agreed("a session is dead")
+		all := n1.machine.upTo("a session is dead")
+		require.Equal(t, p.Term(), all[len(all)-1].Term)
+	})
+}
+
+// U10: LeaderCh holds one value. A reader that is late does not notice that the leadership was lost
+// and regained.
+func TestU10_PlainLeaderChannelHidesALostLeadership(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		require.True(t, <-n1.raft.LeaderCh())
+		c.loseAndRegain()
+		require.True(t, <-n1.raft.LeaderCh(), "the loss was overwritten")
+		require.Empty(t, n1.raft.LeaderCh())
+	})
+}
+
+// U11: a wrapper around the transport hides its support for pre-votes. A node that was isolated
+// then returns with a higher term and deposes the leader.
+func TestU11_PlainWrapperSwitchesPreVotesOff(t *testing.T) {
+	for name, hidden := range map[string]bool{"as it is": false, "in a wrapper": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newPlain(t, 3)
+				if hidden {
+					c.wrap = func(t raft.Transport) raft.Transport { return struct{ raft.Transport }{t} }
+				}
+				defer c.stop()
+				c.start()
+				n1 := c.nodes["n1"]
+				term := n1.raft.CurrentTerm()
+				c.setRule(without("n3"))
+				mono.Sleep(time.Minute)
+				c.setRule(nil)
+				mono.Sleep(time.Minute)
+				require.Equal(t, hidden, n1.raft.CurrentTerm() > term+5, "term %d, then %d", term, n1.raft.CurrentTerm())
+				require.Equal(t, hidden, c.count("*raft.RequestPreVoteRequest") == 0)
+			})
+		})
+	}
+}
+
+// U11: a wrapper around the log store hides that the store allows no gaps. After a snapshot was
+// installed, every append fails.
+func TestU11_PlainWrapperBreaksAfterASnapshot(t *testing.T) {
+	for name, hidden := range map[string]bool{"as it is": false, "in a wrapper": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newPlain(t, 3)
+				c.latency = time.Millisecond
+				defer c.stop()
+				c.start()
+				n1, n3 := c.nodes["n1"], c.nodes["n3"]
+				n1.applyMany("early", 10)
+				c.until("n3 has it", func() bool { return n3.fsm.has("early 9") })
+				n3.stop()
+				n1.applyMany("old", 60)
+				n1.snapshot()
+				n3.startHidden(hidden)
+				require.NoError(t, n1.apply("after"))
+				mono.Sleep(10 * time.Second)
+				require.Equal(t, !hidden, n3.fsm.has("after"))
+			})
+		})
+	}
+}
+
+// TestU11_OursKeepsPreVotes checks that nodes send pre-votes, so that a returning node does not
+// depose the leader.
+func TestU11_OursKeepsPreVotes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newWired(t, 3)
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		term := n1.raft.Term()
+		for _, other := range []string{"n1", "n2"} {
+			c.net.Partition("n3", other)
+		}
+		mono.Sleep(time.Minute)
+		c.net.HealAll()
+		mono.Sleep(time.Minute)
+		require.Equal(t, term, n1.raft.Term())
+		require.NoError(t, n1.propose("after"))
+		c.agreed("after")
+	})
+}

@@ -1,0 +1,123 @@
+package raftcaveats
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/group/raftwire"
+)
+
+// hasty is the shortest timeout that is reliable in real time. U3 blocks goroutines of Raft for
+// ever, so these tests cannot run in virtual time, where all goroutines must end.
+const hasty = 200 * time.Millisecond
+
+// U3: a leader starts two leadership transfers to a node that does not answer, and loses its
+// leadership before that node answers. The second transfer then blocks forever, because the
+// goroutine that would receive its request has ended, and it never resets the transfer flag. When
+// the node is elected again, it rejects every proposal. It is a healthy leader otherwise, so no
+// other node replaces it.
+func TestU3_PlainLeaderRejectsEverythingForever(t *testing.T) {
+	c := newPlain(t, 3)
+	c.tune = func(cfg *raft.Config) {
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = hasty, hasty, hasty
+		cfg.CommitTimeout = hasty / 10
+	}
+	defer c.stop()
+	release := make(chan struct{})
+	deaf := func(m message) bool { return m.from == "n1" && m.to == "n2" && m.append() }
+	c.startUnder(func(m message) fate {
+		if deaf(m) {
+			return fate{held: release}
+		}
+		return fate{lost: m.from != "n1"}
+	})
+	n1 := c.nodes["n1"]
+	c.until("n3 has what n2 has not", func() bool { return n1.apply("something") == nil })
+	require.Error(t, n1.raft.LeadershipTransferToServer("n2", "n2").Error(), "it leaves its call behind")
+	c.until("the flag is taken back", func() bool { return n1.apply("more") == nil })
+	second := n1.raft.LeadershipTransferToServer("n2", "n2")
+	//nolint:errorlint // that very one
+	c.until("the flag is set", func() bool { return n1.apply("rejected") == raft.ErrLeadershipTransferInProgress })
+	c.setRule(func(m message) fate {
+		if deaf(m) {
+			return fate{held: release}
+		}
+		return fate{lost: true}
+	})
+	c.until("n1 has lost its leadership", func() bool { return !n1.leads() })
+	second.Error() //nolint:errcheck // either way
+	close(release)
+	mono.Sleep(hasty)
+	c.setRule(nil)
+	c.until("n1 is elected again", func() bool {
+		for _, n := range c.all() {
+			if n.leads() && n != n1 {
+				n.raft.LeadershipTransferToServer("n1", "n1").Error() //nolint:errcheck // until it works
+			}
+		}
+		return n1.leads()
+	})
+	for begun := mono.Now(); mono.Since(begun) < 5*hasty; mono.Sleep(hasty / 10) {
+		require.ErrorIs(t, n1.apply("rejected"), raft.ErrLeadershipTransferInProgress)
+		require.True(t, n1.leads(), "and nobody takes its place")
+	}
+}
+
+// TestU3_OursHaltsAndARestartClearsTheFlag runs the same schedule with our wiring.
+func TestU3_OursHaltsAndARestartClearsTheFlag(t *testing.T) {
+	c := newWired(t, 3)
+	c.tune = func(cfg *raftwire.Config) {
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = hasty, hasty, hasty
+		cfg.CallTimeout = 3 * hasty
+		cfg.TransferBound = 2*cfg.ElectionTimeout + cfg.CallTimeout
+	}
+	defer c.stop()
+	release, later := make(chan struct{}), make(chan struct{})
+	deaf := func(r request) bool { return r.from == "n1" && r.to == "n2" && r.append() }
+	c.startUnder(func(r request) <-chan struct{} {
+		switch {
+		case deaf(r):
+			return release
+		case r.from != "n1":
+			return later
+		}
+		return nil
+	})
+	n1 := c.nodes["n1"]
+	c.until("n3 has what n2 has not", func() bool { return n1.propose("something") == nil })
+	require.Error(t, n1.raft.Transfer(t.Context(), "n2"))
+	c.until("the flag is taken back", func() bool { return n1.propose("more") == nil })
+	go n1.raft.Transfer(t.Context(), "n2") //nolint:errcheck // either way
+	c.until("the flag is set", func() bool { return n1.propose("rejected") != nil })
+	c.setRule(func(r request) <-chan struct{} {
+		if deaf(r) {
+			return release
+		}
+		return later
+	})
+	c.until("n1 has lost its leadership", func() bool { return !n1.raft.Leading() })
+	close(release)
+	mono.Sleep(hasty)
+	c.setRule(nil)
+	close(later)
+	c.until("n1 is elected again", func() bool {
+		for _, n := range c.all() {
+			if n.raft.Leading() && n != n1 {
+				n.raft.Transfer(t.Context(), "n1") //nolint:errcheck // until it works
+			}
+		}
+		return n1.raft.Leading()
+	})
+	for begun := mono.Now(); len(n1.halted) == 0; mono.Sleep(hasty / 10) {
+		n1.raft.Propose([]byte("rejected")) // the proposal that halts the node gets no response
+		require.Less(t, mono.Since(begun), 100*hasty)
+	}
+	require.Contains(t, <-n1.halted, "leadership transfer that does not end")
+	n1.crash()
+	n1.start()
+	require.NoError(t, c.leader().propose("after"))
+	c.agreed("after")
+}

@@ -1,0 +1,213 @@
+package raftcaveats
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+)
+
+// fakeNode sends requests in the name of a node that does not run Raft.
+type fakeNode struct {
+	name  string
+	trans *raft.NetworkTransport
+}
+
+// beAlone starts only n3, which is a voter together with two fake nodes.
+func beAlone(t *testing.T, c *plain) (n3 *plainNode, n1, n2 *fakeNode) {
+	t.Helper()
+	n3 = c.nodes["n3"]
+	n3.start()
+	require.NoError(t, n3.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{
+		{ID: "n1", Address: "n1"}, {ID: "n2", Address: "n2"}, {ID: "n3", Address: "n3"},
+	}}).Error())
+	c.setRule(func(message) fate { return fate{lost: true} })
+	speak := func(name string) *fakeNode {
+		trans := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+			Stream: c.listen(name), MaxPool: 1, Timeout: 10 * time.Second, Logger: logger(name),
+		})
+		t.Cleanup(func() { trans.Close() })
+		return &fakeNode{name, trans}
+	}
+	return n3, speak("n1"), speak("n2")
+}
+
+func (n *fakeNode) header() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.name), Addr: []byte(n.name)}
+}
+
+// standFor asks n3 for its vote.
+func (n *fakeNode) standFor(term, lastIndex, lastTerm uint64) (granted bool, err error) {
+	response := new(raft.RequestVoteResponse)
+	err = n.trans.RequestVote("n3", "n3", &raft.RequestVoteRequest{
+		RPCHeader: n.header(), Term: term, LastLogIndex: lastIndex, LastLogTerm: lastTerm,
+	}, response)
+	return response.Granted, err
+}
+
+// lead sends n3 an AppendEntries request as the leader of a term.
+func (n *fakeNode) lead(t *testing.T, a raft.AppendEntriesRequest) bool {
+	t.Helper()
+	a.RPCHeader = n.header()
+	response := new(raft.AppendEntriesResponse)
+	require.NoError(t, n.trans.AppendEntries("n3", "n3", &a, response))
+	return response.Success
+}
+
+func entriesOf(first uint64, terms ...uint64) []*raft.Log {
+	var all []*raft.Log
+	for i, term := range terms {
+		all = append(all, &raft.Log{Index: first + uint64(i), Term: term, Data: []byte{byte('a' + i)}})
+	}
+	return all
+}
+
+// U2: Raft stores a vote in two writes. n3 once voted for n1. In a later term it is about to vote
+// for n2, and crashes between the two writes: the new term is stored with the old candidate. n1,
+// whose log lacks a committed entry, asks for a vote in that term and gets it, because Raft assumes
+// that it already gave this vote and does not compare the logs. Our wiring stores one record: see
+// TestU2_CrashBetweenTheWritesLeavesTheOldVote in nodes/group/raftwire.
+func TestU2_PlainVotesForACandidateThatLacksWhatIsCommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		n3, n1, n2 := beAlone(t, c)
+		granted, err := n1.standFor(3, 1, 1)
+		require.NoError(t, err)
+		require.True(t, granted)
+		// n2 leads in term 4 with the votes of other nodes, and commits an entry with n3.
+		require.True(t, n2.lead(t, raft.AppendEntriesRequest{
+			Term: 4, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entriesOf(2, 4), LeaderCommitIndex: 2,
+		}))
+		mono.Sleep(5 * time.Second) // n3 no longer knows a leader
+
+		granted, err = n1.standFor(5, 1, 1)
+		require.NoError(t, err)
+		require.False(t, granted, "n1 lacks the entry")
+		n3.disk.SlowSync(500 * time.Millisecond) // a write takes two syncs
+		go n2.standFor(6, 2, 4)                  //nolint:errcheck // n3 crashes meanwhile
+		mono.Sleep(2500 * time.Millisecond)      // the term is there, the vote's term, not its candidate
+		n3.disk.Crash()
+		n3.disk.Restore()
+		n3.restart()
+		n1.trans.CloseStreams()
+
+		granted, err = n1.standFor(6, 1, 1)
+		require.NoError(t, err)
+		require.True(t, granted, "and now it gets the vote without it")
+	})
+}
+
+// U7: a follower adopts the leader's commit index up to the end of its own log, although the
+// request proves less. It applies entries that the leader does not have. The test constructs the
+// requests itself: a leader may send any part of its log, and the Raft paper bounds the commit
+// index by the last entry that was sent.
+//
+// Our wiring bounds it on both sides: see TestU7_CommitIndexIsClampedToWhatTheRequestProves in
+// nodes/group/raftwire.
+func TestU7_PlainCommitsEntriesThatTheLeaderDoesNotHave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		n3, n1, n2 := beAlone(t, c)
+		// n1 leads in term 2 and is isolated. n3 has its entries 2 to 6, and n2 only 2 and 3.
+		require.True(t, n1.lead(t, raft.AppendEntriesRequest{
+			Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entriesOf(2, 2, 2, 2, 2, 2), LeaderCommitIndex: 1,
+		}))
+		// n2 leads in term 3 and has committed its own entries 4 to 6 with n1. It first sends the
+		// entries that both n2 and n3 have.
+		require.True(t, n2.lead(t, raft.AppendEntriesRequest{
+			Term: 3, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entriesOf(2, 2, 2), LeaderCommitIndex: 6,
+		}))
+		c.until("n3 has applied", func() bool { return len(n3.fsm.all()) == 5 })
+		require.EqualValues(t, 2, n3.fsm.all()[4].Term, "entry 6 of term 2, which nobody else has")
+		require.True(t, n2.lead(t, raft.AppendEntriesRequest{
+			Term: 3, PrevLogEntry: 3, PrevLogTerm: 2, Entries: entriesOf(4, 3, 3, 3), LeaderCommitIndex: 6,
+		}))
+		var last raft.Log
+		require.NoError(t, n3.log.GetLog(6, &last))
+		require.EqualValues(t, 3, last.Term, "the log was corrected,")
+		require.EqualValues(t, 2, n3.fsm.all()[4].Term, "the state never is")
+	})
+}
+
+// U12: n1 has removed n2, and n2 has removed n3, in configurations that were never committed. n3 is
+// down. n2 could lead the other two nodes, but n1 votes only for members of its configuration.
+func TestU12_PlainNeverElectsALeaderAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		// Raft stores a new configuration an instant before it counts by it. A response that needs no time
+		// could arrive in between, and n2 and n3 would commit the removal of n3.
+		c.latency = time.Millisecond
+		defer c.stop()
+		c.start()
+		n1, n2, n3 := c.nodes["n1"], c.nodes["n2"], c.nodes["n3"]
+		require.NoError(t, n1.apply("before")) // required before a membership change
+		c.setRule(without("n1"))
+		require.Error(t, n1.raft.RemoveServer("n2", 0, 0).Error())
+		require.Len(t, n1.raft.GetConfiguration().Configuration().Servers, 2)
+		if c.leaderOf(n2, n3) == n3 {
+			require.NoError(t, n3.raft.LeadershipTransferToServer("n2", "n2").Error())
+		}
+		c.until("n2 leads", func() bool { return n2.leads() && n2.apply("x") == nil })
+		require.Error(t, n2.raft.RemoveServer("n3", 0, 0).Error())
+		require.Len(t, n2.raft.GetConfiguration().Configuration().Servers, 2)
+		n3.stop()
+		mono.Sleep(10 * time.Second) // no request that n2 sent as leader is still in flight
+		c.setRule(nil)
+		for range 600 {
+			mono.Sleep(time.Second)
+			require.False(t, n1.leads() || n2.leads())
+		}
+	})
+}
+
+// U13: n3 is a candidate when a snapshot from n1 begins to arrive, and the transfer breaks off.
+// From then on n3 considers n1 the leader forever, so n2, whose log is longer, never gets the vote
+// of n3.
+func TestU13_PlainCandidateKeepsALeaderThatIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 3)
+		defer c.stop()
+		n3, n1, n2 := beAlone(t, c)
+		c.until("n3 stands for election", func() bool { return n3.raft.State() == raft.Candidate })
+		term := n3.raft.CurrentTerm()
+		request := &raft.InstallSnapshotRequest{
+			RPCHeader: n1.header(), SnapshotVersion: raft.SnapshotVersionMax, Term: term, LastLogIndex: 9, LastLogTerm: term, Size: 4,
+			Configuration: raft.EncodeConfiguration(n3.raft.GetConfiguration().Configuration()), ConfigurationIndex: 1,
+		}
+		require.Error(t, n1.trans.InstallSnapshot("n3", "n3", request, new(raft.InstallSnapshotResponse), strings.NewReader("junk")))
+		for range 600 {
+			mono.Sleep(time.Second)
+			granted, err := n2.standFor(term+1, 9, term)
+			require.NoError(t, err)
+			require.False(t, granted)
+		}
+		require.Equal(t, raft.Candidate, n3.raft.State())
+	})
+}
+
+// U14: the leader of four voters takes the vote of n4 away and fails. Only n4 has the change. Two of the three nodes
+// that are left cannot win without n4, which denies its vote to their shorter logs and starts no election itself.
+func TestU14_PlainNeedsTheVoteThatANodeHasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t, 4)
+		c.latency = time.Millisecond
+		defer c.stop()
+		c.start()
+		n1, n2, n3, n4 := c.nodes["n1"], c.nodes["n2"], c.nodes["n3"], c.nodes["n4"]
+		require.NoError(t, n1.apply("before")) // required before a membership change
+		c.setRule(func(m message) fate { return fate{lost: m.from == "n1" && m.to != "n4"} })
+		require.Error(t, n1.raft.DemoteVoter("n4", 0, 0).Error())
+		require.Equal(t, n1.raft.LastIndex(), n4.raft.LastIndex(), "n4 has the change")
+		n1.stop()
+		c.setRule(nil)
+		for range 600 {
+			mono.Sleep(time.Second)
+			require.False(t, n2.leads() || n3.leads() || n4.leads())
+		}
+	})
+}
