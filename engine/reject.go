@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -138,6 +139,10 @@ func detail(reason Reason, c Cause) string {
 	case ReasonForbidden:
 		if c == (Cause{}) {
 			return "this principal has no permissions anywhere, so a session would be of no use to it: ask an operator for permissions"
+		}
+		if c.Permission != 0 {
+			return fmt.Sprintf("this principal lacks the %v permission at %s: ask an operator for it",
+				c.Permission, cmp.Or(c.Path, "the locks of this lease"))
 		}
 		return "this principal lacks the permission " + c.describe() + ": ask an operator for it"
 	case ReasonQuota:

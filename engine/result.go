@@ -33,7 +33,7 @@ type Opened struct {
 	Position Position
 }
 
-// Done answers Tick, EndSession, Silent, Alive, ExpireSession and RevocationSeen.
+// Done answers Tick, EndSession, Unresponsive, Alive, ExpireSession and RevocationSeen.
 //
 //lockstep:response 1
 type Done struct{ Position Position }

@@ -224,7 +224,7 @@ func (l *lock) modesAhead(k queue.Key) mode.Set {
 }
 
 // admitsInside handles a request whose owner already holds something that counts at the lock. An
-// owner never conflicts with its own grants. If it already has the requested permissions, it skips the
+// owner never conflicts with its own grants. If it already has the requested access, it skips the
 // queue: the requests that its grants block wait for it, so waiting behind them would be a
 // deadlock. Lock delays of its former grants do not count as its own.
 func (e *Engine) admitsInside(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
@@ -260,7 +260,7 @@ func (e *Engine) notKeptOut(path string, s *session, owner OwnerID, ahead mode.S
 	return ahead
 }
 
-// hasAlready reports whether an owner with grants in the modes own has the permissions of mode m.
+// hasAlready reports whether an owner with grants in the modes own has the access of mode m.
 func hasAlready(own mode.Set, m Mode) bool {
 	for has := range own.All() {
 		if mode.Covers(has, m) {

@@ -13,7 +13,7 @@ type responder struct {
 	node *Node
 }
 
-// View implements peerrpc.Answers.
+// View implements peerrpc.Responder.
 func (a responder) View() *lockstepv1.ViewReply {
 	raft := a.node.raft.Load() // it is set after the detector
 	if raft == nil {

@@ -45,7 +45,7 @@ func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.Abiliti
 	}
 }
 
-// Abilities implements peerrpc.Answers.
+// Abilities implements peerrpc.Responder.
 func (a responder) Abilities() *lockstepv1.AbilitiesReply {
 	return &lockstepv1.AbilitiesReply{
 		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrain.Digests(),

@@ -13,7 +13,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// Nemesis injects the faults of one plan into a target. Run calls Play, Heal and Keep, in this order.
+// Nemesis injects the faults of one plan into a target. Run calls Orchestrate, Heal and Keep, in this order.
 type Nemesis struct {
 	plan plan.Plan
 	// cluster is the first of clusters. Time and client processes are the same for all.

@@ -12,14 +12,14 @@ import (
 	"lockstep/chaos/random"
 )
 
-// Limits restrict what Draw may draw. With the zero Limits, Draw assumes a target that can
+// Limits restrict what Generate may produce. With the zero Limits, Generate assumes a target that can
 // do everything.
 type Limits struct {
 	// Scene is the subject of the run; 0 means SceneMixed.
 	Scene Scene
 	// Duration is the length of the safety phase; 0 means random.
 	Duration time.Duration
-	// Can lists the target's capabilities; 0 means all. Draw omits kinds of faults that need
+	// Can lists the target's capabilities; 0 means all. Generate omits kinds of faults that need
 	// others.
 	Can fault.Capabilities
 	// Transport is the plan's transport; 0 means Plain.

@@ -151,7 +151,7 @@ func ParsePercent(s string) (int64, error) {
 	whole, part, dotted := strings.Cut(digits, ".")
 	if !percent || len(whole) == 0 || len(whole) > 6 || len(part) > 4 || dotted && part == "" ||
 		strings.Trim(whole+part, "0123456789") != "" || len(text)-len(digits) > 1 {
-		return 0, fmt.Errorf("field: %q is not a percentage", s)
+		return 0, fmt.Errorf("planfield: %q is not a percentage", s)
 	}
 	n, err := strconv.ParseInt(whole+part+strings.Repeat("0", 4-len(part)), 10, 64)
 	if err != nil {

@@ -6,7 +6,7 @@ import "errors"
 var (
 	// ErrUnfinished means that an earlier run with this ID has recorded no outcome. It may have done none, some or all of its work.
 	ErrUnfinished = errors.New("the run was started and never finished")
-	// ErrFailed means that an earlier run of the run has failed.
+	// ErrFailed means that an earlier run with this ID has failed.
 	ErrFailed = errors.New("the run has failed")
 	// ErrTooOld means that the run ID is a time which the record no longer covers.
 	ErrTooOld = errors.New("the run ID is older than the record, and may have run")

@@ -18,7 +18,7 @@ type options struct {
 	lock  []client.LockOption
 }
 
-// WithRetry also runs a run that has failed or was never finished. The job must then be safe to repeat.
+// WithRetry repeats a run that has failed or was never finished. The job must then be safe to repeat.
 func WithRetry() Option { return func(o *options) { o.retry = true } }
 
 // WithLock passes options to the lock that Do takes, such as client.WithWait or client.WithHold. The lock must stay exclusive.

@@ -145,7 +145,7 @@ func (r *record) trim() {
 	}
 	dropped := r.runs[0].id
 	r.runs = r.runs[1:]
-	// A entry that ran before an earlier one may come from a clock in the future. It must not block all run IDs up to its time.
+	// An entry that ran before an earlier one may come from a clock in the future. It must not block all run IDs up to its time.
 	ahead := slices.ContainsFunc(r.runs, func(t entry) bool { return isTime(t.id) && t.id < dropped })
 	if isTime(dropped) && !ahead {
 		r.forgotten = max(r.forgotten, dropped)

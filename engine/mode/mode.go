@@ -47,7 +47,7 @@ var compatible = [Last + 1]Set{
 	Permit:                Of(IntentShared, IntentExclusive, Permit),
 }
 
-// joined is the join table: the weakest mode that has the permissions of both. Only Shared and
+// joined is the join table: the weakest mode that has the access of both. Only Shared and
 // IntentExclusive join to a third mode, because neither covers the other. Permit joins only with
 // the intent modes.
 var joined = [Last + 1][Last + 1]Mode{
@@ -88,7 +88,7 @@ func (m Mode) String() string {
 // Compatible reports whether different owners may hold a and b at the same time.
 func Compatible(a, b Mode) bool { return compatible[a].Has(b) }
 
-// Join returns the weakest mode that has the permissions of both, or 0 if no mode has.
+// Join returns the weakest mode that has the access of both, or 0 if no mode has.
 func Join(a, b Mode) Mode { return joined[a][b] }
 
 // Covers reports whether a has all the permissions of b.

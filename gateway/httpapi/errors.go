@@ -59,7 +59,7 @@ func failure(code connect.Code, reason, format string, args ...any) *connect.Err
 var codes = func() map[string]connect.Code {
 	all := map[string]connect.Code{}
 	for code, reasons := range map[connect.Code]string{
-		connect.CodeInvalidArgument:   "invalid secret_reused sequence_reused sequence_window apart spread",
+		connect.CodeInvalidArgument:   "invalid secret_reused sequence_reused sequence_window cross_shard spread",
 		connect.CodePermissionDenied:  "forbidden wrong_credential not_permitted not_bound",
 		connect.CodeNotFound:          "lease_ended lease_unknown not_holder no_grant session_unknown session_expired",
 		connect.CodeAborted:           "held timed_out version revoked cancelled deadlock died upgrade_conflict",

@@ -48,7 +48,7 @@ func (t *Tickets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		reject(w, r, connect.CodeUnauthenticated, "no_key",
 			errors.New(`open the last address that "lockstep ui" has printed in its terminal. Each address works once`))
 	case r.Method != http.MethodPost || !webui.Calls(r.URL.Path):
-		reject(w, r, connect.CodePermissionDenied, "not_permitted", errors.New("this port serves only the page: use a node's TLS port"))
+		reject(w, r, connect.CodePermissionDenied, "not_permitted", errors.New("this port serves only the web UI: use a node's TLS port"))
 	default:
 		r = r.Clone(r.Context())
 		r.Header.Del("Authorization") // a node would take it for a password

@@ -1,5 +1,5 @@
 // Package logpos defines the contents of a client.Position. Users of the client cannot see it: only the
-// packages of this module can convert a position to a [Point].
+// packages of this module can convert a position to a [Position].
 package logpos
 
 import "cmp"

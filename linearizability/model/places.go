@@ -123,7 +123,7 @@ func goesFirst(m, ahead history.Mode) bool {
 	return !history.Compatible(m, ahead) || m == history.Permit && ahead == history.Permit
 }
 
-// hasAlready reports whether the owner of a request already has the permissions of mode m at the lock.
+// hasAlready reports whether the owner of a request already has the access of mode m at the lock.
 func (l *lock) hasAlready(w *waiter, m history.Mode) bool {
 	return slices.ContainsFunc(l.claims, func(c claim) bool { return w.mine(c.grant) && !history.Adds(m, c.mode) })
 }

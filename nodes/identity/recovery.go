@@ -103,7 +103,7 @@ func (k *Keeper) recoveryWaitReason() string {
 }
 
 // yield halts this node if another cluster continues from the same one, and has more right to. Nodes
-// with data of the old cluster have no such permission, and neither have nodes that were not members of it: they may
+// with data of the old cluster have no such right, and neither have nodes that were not members of it: they may
 // belong to a cluster of the same name that was restored for a test. k.mu is held.
 func (k *Keeper) yield(node string, intro *lockstepv1.Introduction) {
 	mine := k.alone()

@@ -13,7 +13,7 @@ import (
 func Response(result engine.Result) *lockstepv1.NodeFrame {
 	frame := response(result)
 	if frame == nil {
-		panic(fmt.Sprintf("wire: %T is not an answer to a client request", result))
+		panic(fmt.Sprintf("protoconv: %T is not a response to a client request", result))
 	}
 	return frame
 }

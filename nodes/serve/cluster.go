@@ -112,7 +112,7 @@ func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Sta
 	return nil, node + " does not answer " + s.id.Node
 }
 
-// ProbedStatus implements peerrpc.Answers. It waits for a quorum check for at most half of statusTimeout.
+// ProbedStatus implements peerrpc.Responder. It waits for a quorum check for at most half of statusTimeout.
 func (s *Server) ProbedStatus() *lockstepv1.Status {
 	if s.raft == nil {
 		return nil

@@ -243,7 +243,7 @@ func (s *Server) readIndex(done func(index uint64, problem *lockstepv1.Problem))
 	})
 }
 
-// Term implements peerrpc.Answers.
+// Term implements peerrpc.Responder.
 func (s *Server) Term() (uint64, bool) {
 	if s.raft == nil {
 		return 0, false
@@ -251,7 +251,7 @@ func (s *Server) Term() (uint64, bool) {
 	return s.raft.Term(), true
 }
 
-// ReadIndex implements peerrpc.Answers. Only a node that serves as leader answers with an index.
+// ReadIndex implements peerrpc.Responder. Only a node that serves as leader answers with an index.
 func (s *Server) ReadIndex(done func(index uint64, problem *lockstepv1.Problem)) {
 	if s.tracker.Current() == nil {
 		done(0, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: s.id.Node + " is not the leader"})

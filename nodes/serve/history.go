@@ -184,7 +184,7 @@ func (s *Server) bySearchTime(ctx context.Context, q audit.Query) (audit.Found, 
 	return found, ""
 }
 
-// History implements peerrpc.Answers. It searches on its own goroutine, because the stream carries urgent
+// History implements peerrpc.Responder. It searches on its own goroutine, because the stream carries urgent
 // requests, too.
 func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem)) {
 	q, err := audit.FromRequest(m)

@@ -17,7 +17,7 @@ import (
 
 // Options configure a run and its judgement.
 type Options struct {
-	// Mutants lists the mutants to activate, Silent the oracles to switch off.
+	// Mutants lists the mutants to activate, Disabled the oracles to switch off.
 	Mutants, Disabled []string
 	// Steps bounds each search of an oracle; beyond it the search is undecided. 0 means
 	// oracle.DefaultSteps.

@@ -48,7 +48,7 @@ func Simulate(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Resul
 	}
 	text, report := splitOutput(printed.Bytes())
 	if _, err := cmp.Or(opts.History, io.Discard).Write(text); err != nil {
-		return nil, fmt.Errorf("judge: write the history: %w", err)
+		return nil, fmt.Errorf("checker: write the history: %w", err)
 	}
 	log, known, broken := read(text, report)
 	stopped := errors.Is(err, host.ErrStopped)
@@ -68,7 +68,7 @@ func Simulate(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Resul
 		j.Wall = time.Since(began) //nolint:forbidigo // as above
 		return j, nil
 	case <-ctx.Done():
-		// An oracle may search for minutes and cannot be stopped, so Play does not wait for it.
+		// An oracle may search for minutes and cannot be stopped, so Simulate does not wait for it.
 		return nil, context.Cause(ctx)
 	}
 }

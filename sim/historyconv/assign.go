@@ -104,5 +104,5 @@ func kindOf[K history.CommandKind | history.ResultKind](t reflect.Type) uint8 {
 			return uint8(k)
 		}
 	}
-	panic(fmt.Sprintf("neutral: a history has no kind for %v: run make generate, or add it to the renamed types", t))
+	panic(fmt.Sprintf("historyconv: a history has no kind for %v: run make generate, or add it to the renamed types", t))
 }

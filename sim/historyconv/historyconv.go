@@ -31,7 +31,6 @@ var renamed = map[string]string{
 	"BecomeLeader":      "TakeLeadership",
 	"BecameLeader":      "LeadershipTaken",
 	"SetACL.List":       "ACL",
-	"Rule.Verbs":        "Permissions",
 	"Cancelled.Outcome": "Cancel",
 	"Rejected.Holder":   "Grant",
 	"Range.Prefix":      "Path",

@@ -125,7 +125,7 @@ func TestProp_ModelKnowsTheSameRoutes(t *testing.T) {
 		agree(t, 40_000+seed, mix{acls: []int{0, 0, 0, 20}[seed%4], leases: 12, keys: 12, moves: 3}, happened)
 	}
 	for commands, responses := range map[string]string{
-		"acquire acquire-lease change-keys":                                     "moved moving apart spread",
+		"acquire acquire-lease change-keys":                                     "moved moving cross-shard spread",
 		"set-value revoke spread":                                               "moved moving",
 		"init-routes set-clusters set-routes spread copy-values transfer-range": "done routes",
 		"copy-values": "resource-exhausted invalid",

@@ -71,7 +71,7 @@ func (d *Idleness) isIdle(name string, n int) bool {
 		digits := strings.TrimRight(term, "nucoksdi")
 		factor, err := strconv.Atoi(digits)
 		if err != nil {
-			panic(fmt.Sprintf("inside: idle.txt has the invalid limit %q", text))
+			panic(fmt.Sprintf("monitors: idle.txt has the invalid limit %q", text))
 		}
 		limit += factor * d.units[term[len(digits):]]
 	}

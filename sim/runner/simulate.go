@@ -13,7 +13,7 @@ import (
 )
 
 // errEndless means that the run exceeded the latest time at which its plan could have ended.
-var errEndless = errors.New("program: the run did not finish")
+var errEndless = errors.New("runner: the run did not finish")
 
 // runner plays a plan.
 type runner interface {

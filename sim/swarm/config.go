@@ -84,14 +84,14 @@ func (c Config) Validate() error {
 	return errors.Join(problems...)
 }
 
-// Simulate plays a plan once and judges it, as checker.Play does on a host. It may be called
+// Simulate plays a plan once and judges it, as checker.Simulate does on a host. It may be called
 // concurrently.
 type Simulate func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error)
 
-// Deps are the dependencies of a swarm. Play and Now are required.
+// Deps are the dependencies of a swarm. Simulate and Now are required.
 type Deps struct {
 	Simulate Simulate
-	// Exact plays a plan deterministically. It is used to investigate failures if Play is not
+	// Exact plays a plan deterministically. It is used to investigate failures if Simulate is not
 	// deterministic, and may be nil.
 	Exact Simulate
 	// Now returns the real time, by which the cost of a run is measured.

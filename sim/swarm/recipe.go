@@ -12,7 +12,7 @@ import (
 // Recipe says how to draw the plan of a seed, and which mutants are active in the run. The zero
 // Recipe draws like `make sim`.
 type Recipe struct {
-	// Limits restricts the draw. Draw sets Limits.Can to the capabilities of a simulated world with
+	// Limits restricts the draw. Generate sets Limits.Can to the capabilities of a simulated world with
 	// the plan's transport. Without Limits.Transport, the seed of a mixed scene chooses one.
 	Limits plan.Limits
 	// Mutants lists the mutants to activate, Disabled the oracles to switch off.

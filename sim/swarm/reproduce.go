@@ -19,7 +19,7 @@ const (
 	// exactRuns is the number of runs in which reproduce looks for a failure with Deps.Exact. Each
 	// run has its own seed, and so its own order of events.
 	exactRuns = 40
-	// fastRuns is the number of runs that it then tries with Deps.Play.
+	// fastRuns is the number of runs that it then tries with Deps.Simulate.
 	fastRuns = 60
 )
 
@@ -28,7 +28,7 @@ var errReproduced = errors.New("swarm: reproduced")
 
 // reproduce looks for a way to make a plan fail in the same way repeatedly. It first tries
 // Deps.Exact with other seeds, since those runs are repeatable, and then several runs with
-// Deps.Play. It returns the way to play and the plan to play. The way is nil if the
+// Deps.Simulate. It returns the way to play and the plan to play. The way is nil if the
 // failure did not recur.
 func (s *swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Simulate, plan.Plan) {
 	fmt.Fprintf(s.deps.Out, "\n%v: trying to reproduce the failure\n", class)
@@ -86,7 +86,7 @@ func (s *swarm) firstToFail(ctx context.Context, play Simulate, p plan.Plan, cla
 	return nil, limit
 }
 
-// retrying returns a Play that plays a plan up to limit times, until it fails with class. It keeps
+// retrying returns a Simulate that plays a plan up to limit times, until it fails with class. It keeps
 // only the last run's history.
 func retrying(play Simulate, class Class, limit int) Simulate {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {

@@ -91,7 +91,7 @@ func Page(w io.Writer, j *checker.Result) error {
 		}
 	}
 	if err := templates.ExecuteTemplate(w, "page.html", p); err != nil {
-		return fmt.Errorf("picture: write the page: %w", err)
+		return fmt.Errorf("timeline: write the page: %w", err)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ type common struct {
 // called from any goroutine.
 type World struct {
 	*common
-	// index and name are those of the cluster. deps.Inside is replaced when it loses its data, while no node runs.
+	// index and name are those of the cluster. deps.Monitors is replaced when it loses its data, while no node runs.
 	index int
 	name  string
 	deps  Deps

@@ -20,7 +20,7 @@ const (
 	reminderPause = 24 * time.Hour
 )
 
-// Connections finds the connections that began with other credentials. *choice.Network implements it.
+// Connections finds the connections that began with other credentials. *quictcp.Network implements it.
 type Connections interface {
 	// Distrusted returns the connections to peers that the current credentials do not trust.
 	Distrusted() []transport.Conn

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from binascii import crc_hqx
-from bisect import bisect_permission
+from bisect import bisect_right
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -44,7 +44,7 @@ class Table:
     def at(self, place: Place) -> Route:
         prefix, slot = place
         if firsts := self.first_slots.get(prefix):
-            return self._routes[prefix, firsts[bisect_permission(firsts, slot) - 1]]
+            return self._routes[prefix, firsts[bisect_right(firsts, slot) - 1]]
         return self._routes.get(("/", 0), Route(self.cluster, 0))
 
     def serves(self, place: Place) -> bool:

@@ -42,7 +42,7 @@ const (
 // Decision is a command that the table asks the leader to propose.
 type Decision struct {
 	Session engine.SessionID
-	// Expire asks for an ExpireSession. Otherwise the leader proposes a Silent that records
+	// Expire asks for an ExpireSession. Otherwise the leader proposes an Unresponsive that records
 	// Observed.
 	Expire   bool
 	Observed time.Duration
@@ -57,7 +57,7 @@ type lease struct {
 	// counted is the end of the time already accounted for, by recorded silence or an acknowledged
 	// heartbeat.
 	counted Instant
-	// silent is set when a Silent is proposed, and cleared when an Alive proposed after it is
+	// silent is set when an Unresponsive is proposed, and cleared when an Alive proposed after it is
 	// applied. silences counts the proposed Silents.
 	silent   bool
 	silences uint64

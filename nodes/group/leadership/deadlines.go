@@ -122,7 +122,7 @@ type decided struct {
 func (decided) Decided(engine.Result) {}
 
 // Failed implements propose.Completion. An expiring session must end, so its expiry is proposed
-// again while the leadership lasts. A Silent is not proposed again: it would follow an Alive that
+// again while the leadership lasts. An Unresponsive is not proposed again: it would follow an Alive that
 // was supposed to undo it.
 func (c decided) Failed(error) {
 	if !c.decision.Expire {

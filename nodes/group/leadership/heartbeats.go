@@ -109,7 +109,7 @@ func (t *Leadership) revived(id engine.SessionID) {
 type revival struct {
 	leadership *Leadership
 	id         engine.SessionID
-	// silences is the number of the last Silent of this leadership that the Alive undoes.
+	// silences is the number of the last Unresponsive of this leadership that the Alive undoes.
 	silences uint64
 	receipt  expiry.Instant
 	done     HeartbeatDone

@@ -37,7 +37,7 @@ type Voters interface {
 	Voters() []string
 	// CommitIndex returns the highest log index that this node knows to be committed.
 	CommitIndex() uint64
-	// Ask asks node for its term. The reply goes to Checker.Answer. Ask must not block, and may
+	// Ask asks node for its term. The reply goes to Checker.Response. Ask must not block, and may
 	// drop a request that it cannot send.
 	Ask(node string, term, nonce uint64)
 }

@@ -54,7 +54,7 @@ Every permission includes read.`
 func aclCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "acl",
-		SuggestFor: []string{"permissions", "permissions", "auth"},
+		SuggestFor: []string{"permissions", "rights", "auth"},
 		Short:      "Show or change which clients may do what",
 		Long: `Shows which principals have which permissions. A principal is the name in a client's certificate.
 
@@ -190,7 +190,7 @@ shows it.` + lossHelp,
 func testACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use:        "test PRINCIPAL RIGHT PATH",
+		Use:        "test PRINCIPAL PERMISSION PATH",
 		SuggestFor: []string{"can", "check", "can-i"},
 		Short:      "Check whether a client may do something, and by which rule",
 		Long: `Checks whether a principal has a permission at PATH, and which rule gives it. With --file, it uses the
@@ -199,7 +199,7 @@ rules in a file and needs no cluster.` + permissionsHelp + `
 Exit codes: 0 the principal has the permission; 77 it does not.`,
 		Example: `  lockstep acl test team-a acquire /team-a/deploy
   lockstep acl test team-a force /team-b/x --file permissions.yaml`,
-		Args: cli.ExactArgs("PRINCIPAL", "RIGHT", "PATH or /"),
+		Args: cli.ExactArgs("PRINCIPAL", "PERMISSION", "PATH or /"),
 	}
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.Flags().StringVar(&file, "file", "", "test the rules of this `file`, in the format of \"lockstep acl -o yaml\"")

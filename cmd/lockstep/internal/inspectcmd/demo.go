@@ -10,7 +10,7 @@ import (
 	"lockstep/cmd/lockstep/internal/demo"
 )
 
-const demoHints = `  lockstep ui                               # see it in a browser
+const demoHints = `  lockstep ui                                 # see it in a browser
   lockstep top ` + demo.Root + `                          # or in the terminal
   lockstep explain ` + demo.Deploy + `    # why do the deployments wait?
   lockstep release ` + demo.Schema + ` --force    # ask the migration for its lock`

@@ -19,13 +19,13 @@ func uiCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
 		Short: "Show in a browser what is stuck, who holds it, and how the cluster is",
-		Long: `Serves the web page on this machine until Ctrl-C, and prints its address. The page uses your
+		Long: `Serves the web UI on this machine until Ctrl-C, and prints its address. The UI uses your
 certificate, so it shows what you may see and offers what you may do. The browser needs no
 certificate and no password.
 
 The address lets in one browser, and works once. Other users of this machine and other web
-sites cannot use the page. The address of a view, as the browser shows it, contains no secret.
-A colleague opens the same view by pasting it into the search box of their own page.`,
+sites cannot use the UI. The address of a view, as the browser shows it, contains no secret.
+A colleague opens the same view by pasting it into the search box of their own UI.`,
 		Example: `  lockstep ui
   lockstep ui --cluster prod
   ssh -t -L 7409:127.0.0.1:7409 bastion lockstep ui --port 7409`,
@@ -52,7 +52,7 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 		Addresses:   func() []string { return addressesOf(c, found) },
 		Credentials: func() (*certs.Credentials, error) { return credentialsOf(found) },
 	})
-	intro := "open this address in a browser; Ctrl-C stops the page"
+	intro := "open this address in a browser; Ctrl-C stops the web UI"
 	server := uiproxy.Serve(listener, uiproxy.NewTickets(proxy, func(ticket string) {
 		out.Notef("%s", intro)
 		_, _ = fmt.Fprintf(out.Stdout, "http://%s/#/?ticket=%s\n", listener.Addr(), ticket)

@@ -16,7 +16,7 @@ import (
 
 const (
 	runIDVariable = "LOCKSTEP_RUN_ID"
-	// maxEarly is how long before its time a run may run without a warning.
+	// maxEarly is how long before its time a run may start without a warning.
 	maxEarly = 5 * time.Minute
 	// outagePause is the pause between two attempts to reach the cluster for a run.
 	outagePause = time.Second
@@ -45,7 +45,7 @@ func (o *onceFlags) define(flags *pflag.FlagSet) {
 	flags.StringVar(&o.id, "once", "", "run CMD at most once for this `ID`, such as a release")
 	flags.StringVar(&o.schedule, "once-per", "", "run CMD at most once for each time of this cron `schedule`, such as '0 2 * * *'")
 	flags.StringVar(&o.zone, "time-zone", "UTC", "time `zone` of --once-per, such as Europe/Berlin; required unless this host uses UTC")
-	flags.BoolVar(&o.retry, "retry", false, "with --once or --once-per: also run a run that has failed or was never finished")
+	flags.BoolVar(&o.retry, "retry", false, "with --once or --once-per: repeat a run that has failed or was never finished")
 }
 
 // chooseRunID checks the flags of onceFlags, and sets the run ID. first is the lock that has the record.
