@@ -8,7 +8,7 @@ const nodes = 'the later log shows the effect of what happens to nodes';
 export const lines = {
   header: 'clock rates are read from it', entry: 'nearly all steps come from the log',
   sent: 'an acknowledged heartbeat is a step of SessionView', fault: 'its kind is counted',
-  call: clients, return: clients, request: clients, answer: clients, valid: clients, act: clients, session: clients, watch: clients,
+  call: clients, return: clients, request: clients, response: clients, valid: clients, act: clients, session: clients, watch: clients,
   applied: nodes, role: nodes, process: nodes, phase: nodes, impairment: nodes, members: nodes, transfer: nodes,
   disk: 'the single-history oracle checks who may take part with which disk', part: 'the single-history oracle checks who may take part with which disk',
   loss: 'only federations have it, and their runs are not traced',
@@ -65,7 +65,7 @@ export const rejections = {
   permits: rules, 'namespace-in-use': rules, 'namespace-rules': rules,
   forbidden: permissions, lockout: permissions, quota: permissions,
   'lease-unknown': leases, 'lease-ended': leases, 'timed-out': leases, 'secret-reused': leases,
-  moved: routes, moving: routes, apart: routes, spread: routes, routes,
+  moved: routes, moving: routes, 'cross-shard': routes, spread: routes, routes,
 };
 
 // Fields of requests that do not matter to LockEngine.

@@ -22,7 +22,7 @@ func guarded(t *testing.T) (r *run, a, b *person, first, second history.Grant) {
 	return r, a, b, first, second
 }
 
-func TestFenceAcceptsWhatIsPermission(t *testing.T) {
+func TestFenceAcceptsWhatIsCorrect(t *testing.T) {
 	r, _, _, _, _ := guarded(t)
 	r.keeps(oracle.Fence)
 }

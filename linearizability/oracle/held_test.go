@@ -26,7 +26,7 @@ func holder(t *testing.T, change func(c *history.Command)) (*run, *person, histo
 	return r, p, g
 }
 
-func TestHeldAcceptsWhatIsPermission(t *testing.T) {
+func TestHeldAcceptsWhatIsCorrect(t *testing.T) {
 	for name, happens := range map[string]func(r *run, p *person, g history.Grant){
 		"a grant that lasts as long as its session": func(_ *run, p *person, g history.Grant) { p.says(g, 4990*time.Millisecond) },
 		"doubt after the last heartbeat's time": func(_ *run, p *person, g history.Grant) {

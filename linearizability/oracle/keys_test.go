@@ -132,7 +132,7 @@ func TestOraclesCatchWrongKeys(t *testing.T) {
 			a.tickAfter(time.Second)
 			changed(a.run, history.ChangeExtended, func(e *history.Entry, i int) { e.Changes[i].Until = 0 })
 		}},
-		"a forbidden key": {oracle.Permissions, "lacks the permission", func(a, _ *person) {
+		"a forbidden key": {oracle.Permissions, "lacks the acquire permission", func(a, _ *person) {
 			changed(a.run, history.ChangeGranted, func(e *history.Entry, _ int) { e.Commands[0].Principal = "stranger" })
 		}},
 	} {

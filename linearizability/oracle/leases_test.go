@@ -137,8 +137,8 @@ func TestOraclesCatchWrongLeases(t *testing.T) {
 		"another floor":         {oracle.Witness, "no request with its secret", told(ok(2, 0))},
 		"an invented timeout":   {oracle.Witness, "no request with its secret", told(rejected("ErrTimeout"))},
 		"a released token":      {oracle.Porcupine{}.Oracle(), "cannot be true", told(ok(1, 0))},
-		"a forbidden lease":     {oracle.Permissions, "lacks the permission", byStranger(history.CommandAcquireLease)},
-		"a forbidden extension": {oracle.Permissions, "lacks the permission", byStranger(history.CommandExtendLease)},
+		"a forbidden lease":     {oracle.Permissions, "lacks the acquire permission", byStranger(history.CommandAcquireLease)},
+		"a forbidden extension": {oracle.Permissions, "lacks the acquire permission", byStranger(history.CommandExtendLease)},
 		"another TTL in the log": {oracle.Witness, "no client has sent", func(r *run) {
 			spoil(r, 0, func(e *history.Request) bool { e.Command.Hold *= 2; return e.Command.Hold != 0 })
 		}},

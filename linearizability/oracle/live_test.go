@@ -28,7 +28,7 @@ func ended(t *testing.T) (r *run, c *person) {
 	return r, c
 }
 
-func TestLiveAcceptsWhatIsPermission(t *testing.T) {
+func TestLiveAcceptsWhatIsCorrect(t *testing.T) {
 	r, _ := ended(t)
 	r.keeps(oracle.Live)
 }

@@ -42,7 +42,7 @@ func timed(t *testing.T) (r *run, a, b *person) {
 	return r, a, b
 }
 
-func TestTimeAcceptsWhatIsPermission(t *testing.T) {
+func TestTimeAcceptsWhatIsCorrect(t *testing.T) {
 	r, _, _ := timed(t)
 	r.keeps(oracle.Time)
 }

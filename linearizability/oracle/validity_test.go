@@ -9,7 +9,7 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-func TestValidityAcceptsWhatIsPermission(t *testing.T) {
+func TestValidityAcceptsWhatIsCorrect(t *testing.T) {
 	r := ordinary(t)
 	a, b := r.join("c3"), r.join("c4")
 	one, two := a.acquire(1, "/r", history.Shared), b.acquire(1, "/r", history.Shared)

@@ -35,7 +35,7 @@ func watched(t *testing.T) *run {
 	return r
 }
 
-func TestWatchAcceptsWhatIsPermission(t *testing.T) {
+func TestWatchAcceptsWhatIsCorrect(t *testing.T) {
 	r := watched(t)
 	r.keeps(oracle.Watch)
 	r.log.Lines = withoutEntries(r.log.Lines)

@@ -126,7 +126,7 @@ func TestTimelineHasWhatLasts(t *testing.T) {
 	has(lock, "granted by the log", "granted", 5500, 10000)
 	has(lock, "waiting", "waits", 910, 5500)
 	has(lock, "writes", "accepted", 5503, 5503)
-	has(lock, "writes", "rejected", 5901, 5901)
+	has(lock, "writes", "fenced", 5901, 5901)
 	has("Faults", "faults", "fault", 2000, 8000)
 	has("Nodes", "n2", "leads", 700, 10000)
 	has("Client c1", "sessions", "alive", 742, 10000)

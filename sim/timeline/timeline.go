@@ -179,7 +179,7 @@ func (t *timeline) take(e history.Event) {
 		}
 		t.end(key, e)
 	case history.Act:
-		t.mark(locks+e.Path, "writes", map[bool]string{true: "accepted", false: "rejected"}[e.Accepted], e)
+		t.mark(locks+e.Path, "writes", map[bool]string{true: "accepted", false: "fenced"}[e.Accepted], e)
 	case history.Session:
 		key := fmt.Sprint("seen ", e.Client, t.line.Cluster, e.Session)
 		t.end(key, e)

@@ -170,7 +170,7 @@ export interface LockEvent {
 }
 
 export interface OnceOptions extends Pick<LockOptions, "waitMs" | "ttlMs" | "holdMs" | "marginMs" | "signal"> {
-  /** Also run a run that has failed or was never finished. The job must then be safe to repeat. */
+  /** Repeat a run that has failed or was never finished. The job must then be safe to repeat. */
   retry?: boolean;
 }
 

@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/localcluster"
 )
 
-// DefaultHTTPPort is where a development cluster serves the page and the HTTP API without TLS.
+// DefaultHTTPPort is where a development cluster serves the web UI and the HTTP API without TLS.
 const DefaultHTTPPort = 7410
 
 // servePlain serves them to everybody on this machine, with the certificate of the cluster's clients, and returns their URL.
