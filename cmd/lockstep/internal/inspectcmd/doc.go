@@ -1,2 +1,2 @@
-// Package inspectcmd has the commands that show locks, sessions and their history. None of them changes the cluster.
+// Package inspectcmd has the commands that show locks, sessions and their history.
 package inspectcmd
