@@ -37,6 +37,8 @@ type LeaseRequest struct {
 	Secret string
 	// Label is a string that listings show. The default is Config.Agent.
 	Label string
+	// ClientKind is a tag by which clients recognize each other; see [WithClientKind].
+	ClientKind string
 	// OnQueued, if not nil, is called periodically while the lease is waiting, with the ID that
 	// identifies it in listings. It must not block.
 	OnQueued func(SessionID)
@@ -122,7 +124,7 @@ func (c *Cluster) newLeaseSecret() string {
 
 // check rejects what would not fit into a frame, or would be ignored. The service checks the rest.
 func (r *LeaseRequest) check(o *lockOptions) error {
-	wrong := cmp.Or(o.wrong, checkString("the path", r.Path), checkString("the label", r.Label))
+	wrong := cmp.Or(o.wrong, checkString("the path", r.Path), checkString("the label", r.Label), checkString("the client kind", r.ClientKind))
 	for _, other := range r.And {
 		wrong = cmp.Or(wrong, checkString("the path", other.Path))
 	}
@@ -140,7 +142,7 @@ func (r *LeaseRequest) check(o *lockOptions) error {
 
 func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireLease {
 	m := &lockstepv1.AcquireLease{
-		Secret: []byte(r.Secret), Label: r.Label, Host: host,
+		Secret: []byte(r.Secret), Label: r.Label, Host: host, ClientKind: r.ClientKind,
 		Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, Of: o.of, Link: o.link,
 		WaitNs: int64(o.wait), DelayNs: int64(o.delay), Priority: o.priority, Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
 	}

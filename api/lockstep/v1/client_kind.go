@@ -4,6 +4,6 @@ package lockstepv1
 const (
 	// ClientKindTerraform marks a lease that locks a Terraform state.
 	ClientKindTerraform = "terraform"
-	// ClientKindLockLatest marks a session of `lockstep lock --latest`.
+	// ClientKindLockLatest marks a session or lease that the CLI requested with --latest.
 	ClientKindLockLatest = "lock-latest"
 )

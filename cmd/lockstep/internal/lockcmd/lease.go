@@ -64,7 +64,7 @@ func runAcquire(
 // acquireLease waits for a lease as long as the flags allow. It may return a lease together with an
 // error; the caller must release it.
 func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockRequest, f lockFlags) (*client.Lease, error) {
-	request := client.LeaseRequest{Path: locks[0].Path, TTL: f.ttl, Label: f.label("acquire"), OnQueued: w.setID}
+	request := client.LeaseRequest{Path: locks[0].Path, TTL: f.ttl, Label: f.label("acquire"), ClientKind: f.clientKind(), OnQueued: w.setID}
 	for _, l := range locks[1:] {
 		request.And = append(request.And, f.withDefaults(l))
 	}
