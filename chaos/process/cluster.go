@@ -101,8 +101,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	return w, nil
 }
 
-// createMachines creates the machines and the files they need. All client processes share one principal,
-// because only then may one take over the sessions of another.
+// createMachines creates the machines and the files they need. All client processes share one principal.
 func (w *Cluster) createMachines() error {
 	w.relay.Know(operator, w.block.ip(kindOperator, 1))
 	var members []string

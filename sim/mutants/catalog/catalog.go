@@ -6,7 +6,7 @@
 //	 	context
 //	-	a line that the mutant removes
 //	+	a line that it adds
-//	c.Session
+//	@@
 //	 	context of the next place in the same function
 //	+++ engine/mutant_some_name.go
 //	+package engine
