@@ -107,12 +107,12 @@ func TestKeysBeyondALimitChangeNothing(t *testing.T) {
 		// bytes is the size of each value, and fit the number of keys for which there is room.
 		bytes, fit int
 	}{
-		limitLocks:                   {limits: func(l *Limits) { l.Locks = 5 }, fit: 2},
-		limitHoldings:                {limits: func(l *Limits) { l.HoldingsPerSession = 2 }, fit: 2},
-		limitMemory:                  {limits: func(l *Limits) { l.Locks = 32 }, bytes: MaxValueBytes, fit: 3},
-		limitMemory + ofOnePrincipal: {limits: func(l *Limits) { l.Locks = 32 }, list: authz.List{Rules: rules}, bytes: MaxValueBytes, fit: 2},
-		limitLocks + ofOnePrincipal:  {limits: func(l *Limits) { l.Locks = 5 }, list: authz.List{Rules: rules}, fit: 1},
-		"3 locks in use in /k":       {list: authz.List{Quotas: []authz.Quota{{Namespace: "/k", Locks: 3}}}, fit: 2},
+		limitLocks:                 {limits: func(l *Limits) { l.Locks = 5 }, fit: 2},
+		limitHoldings:              {limits: func(l *Limits) { l.HoldingsPerSession = 2 }, fit: 2},
+		limitMemory:                {limits: func(l *Limits) { l.Locks = 32 }, bytes: MaxValueBytes, fit: 3},
+		limitMemory + perPrincipal: {limits: func(l *Limits) { l.Locks = 32 }, list: authz.List{Rules: rules}, bytes: MaxValueBytes, fit: 2},
+		limitLocks + perPrincipal:  {limits: func(l *Limits) { l.Locks = 5 }, list: authz.List{Rules: rules}, fit: 1},
+		"3 locks in use in /k":     {list: authz.List{Quotas: []authz.Quota{{Namespace: "/k", Locks: 3}}}, fit: 2},
 
 		"3 locks held or waited for by this principal": {list: authz.List{Quotas: []authz.Quota{{Principal: "p", Locks: 3}}}, fit: 2},
 	} {

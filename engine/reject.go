@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"lockstep/internal/testprobe"
 )
@@ -100,14 +99,10 @@ func detail(reason Reason, c Cause) string {
 	case ReasonAlreadyWaiting:
 		return "the owner already waits for a lock: use another owner, or request several locks together"
 	case ReasonResourceExhausted:
-		switch {
-		case c.Limit == limitPlaces:
+		if c.Limit == limitPlaces {
 			return "the request asks for too many locks, if those above them are counted: ask for fewer at once"
-		case strings.HasSuffix(c.Limit, ofOnePrincipal):
-			return "the limit on " + c.Limit + " is reached: release some"
-		default:
-			return "the limit on " + c.Limit + " is reached: try again later"
 		}
+		return "the limit on " + c.Limit + " is reached: try again later"
 	case ReasonInvalid:
 		return "the request is not valid"
 	case ReasonStaleTerm:

@@ -15,8 +15,8 @@ const (
 	// shareOfAll bounds what one principal uses, in relation to what it leaves to others. So one principal alone may use
 	// three quarters of a limit, two may use three sevenths each, and there is always room for the next one.
 	shareOfAll = 3
-	// ofOnePrincipal follows the name of a limit in the rejection of a principal that would use too much of it.
-	ofOnePrincipal = " of one principal, which must leave room for others,"
+	// perPrincipal follows the name of a limit in the rejection of a principal that would use too much of it.
+	perPrincipal = " per principal"
 )
 
 // exceeded rejects what would exceed a limit, or the share that one principal may have of it, and otherwise returns
@@ -29,7 +29,7 @@ func (e *Engine) exceeded(of *authz.Of, name string, limit uint64, used, own int
 	case left < 0:
 		return e.exhausted(name)
 	case !of.Operator() && own > shareOfAll*left:
-		return e.exhausted(name + ofOnePrincipal)
+		return e.exhausted(name + perPrincipal)
 	default:
 		return nil
 	}

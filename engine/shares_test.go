@@ -105,7 +105,7 @@ func TestNobodyUsesUpWhatOthersNeed(t *testing.T) {
 			n := 0
 			for ; ; n++ {
 				if r, rejected := c.fill(tr, tr.open("a"), fmt.Sprintf("/a/%03d", n)).(*Rejected); rejected {
-					require.Equal(t, c.limit+ofOnePrincipal, r.Limit)
+					require.Equal(t, c.limit+perPrincipal, r.Limit)
 					break
 				}
 				require.Less(t, n, 1000, "%v", tr.UsageOf("a"))

@@ -126,7 +126,7 @@ var greeds = map[string]greed{
 		},
 	},
 	"sessions": {
-		func(cfg *nodes.Config) { cfg.Limits.Sessions = 32 }, 21, "sessions of one principal",
+		func(cfg *nodes.Config) { cfg.Limits.Sessions = 32 }, 21, "sessions per principal",
 		func(g *guest, n int) *lockstepv1.Problem {
 			f := g.ops.Must(openSession(fmt.Appendf(nil, "a secret with at least 16 bytes %s %d", g.name, n)))
 			if f.GetRejection() == nil {
@@ -136,7 +136,7 @@ var greeds = map[string]greed{
 		},
 	},
 	"locks": {
-		func(cfg *nodes.Config) { cfg.Limits.Locks = 32 }, 22, "locks of one principal",
+		func(cfg *nodes.Config) { cfg.Limits.Locks = 32 }, 22, "locks per principal",
 		func(g *guest, n int) *lockstepv1.Problem {
 			request := g.acquireFrame(fmt.Sprintf("/mine/%s/%d", g.name, n), 0, 0)
 			request.GetAcquire().Header.AcknowledgedThrough = g.sequence - 1

@@ -152,7 +152,7 @@ func (a *Client) CopyValues(ctx context.Context, r routes.Range, number uint64, 
 
 // TransferRange routes the range of a drain to its target, if the range is idle and its values have this digest.
 func (a *Client) TransferRange(ctx context.Context, d Drain, digest uint64) error {
-	return a.changeRoutes(ctx, "give range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	return a.changeRoutes(ctx, "transfer range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.TransferRange{Header: h, Number: d.Number, Digest: digest}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: m}}
 	})

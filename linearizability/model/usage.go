@@ -128,7 +128,7 @@ func (s *Service) exceeded(principal, name string, limit uint64, used, own int) 
 	case left < 0:
 		return name
 	case !operator && own > 3*left:
-		return name + " of one principal, which must leave room for others,"
+		return name + " per principal"
 	}
 	return ""
 }

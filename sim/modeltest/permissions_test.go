@@ -151,7 +151,7 @@ func TestProp_ModelKnowsTheSamePermissions(t *testing.T) {
 		require.Positive(t, happened[cause], "nothing was rejected for %q", cause)
 	}
 	for _, limit := range []string{"sessions", "locks", "memory for locks and waiting requests", "bytes of values"} {
-		limit += " of one principal, which must leave room for others,"
+		limit += " per principal"
 		require.Positive(t, happened["limit "+limit], "nothing was rejected for %q", limit)
 	}
 }
