@@ -42,6 +42,9 @@ type LeaseRequest struct {
 	// OnQueued, if not nil, is called periodically while the lease is waiting, with the ID that
 	// identifies it in listings. It must not block.
 	OnQueued func(SessionID)
+	// FailIfMoving returns ReasonMoving at once if the path is moving between clusters. By default
+	// the client retries, so the lease may enter the queue behind requests that were made later.
+	FailIfMoving bool
 }
 
 // AcquireLease waits in fair order until a new lease has its locks. It takes the options WithMode, WithPermits,
@@ -84,7 +87,7 @@ func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOpti
 // routeLease acquires a lease at the owner of its locks. A secret of the caller must not be in doubt at one cluster and in use at
 // another.
 func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
-	q := routed{op: "acquire", path: r.Path, wait: options.wait, stays: r.Secret != ""}
+	q := routed{op: "acquire", path: r.Path, wait: options.wait, stays: r.Secret != "", failIfMoving: r.FailIfMoving}
 	for _, other := range r.And {
 		q.path = min(q.path, other.Path) // its owner decides
 	}

@@ -27,6 +27,8 @@ type routed struct {
 	wait time.Duration
 	// stays is set if no other cluster may get the request while its outcome is in doubt.
 	stays bool
+	// failIfMoving disables retries after ReasonMoving.
+	failIfMoving bool
 
 	began time.Time
 	// tries counts the attempts that were rejected.
@@ -89,7 +91,7 @@ func route(ctx context.Context, t Target, q routed, try func(ctx context.Context
 		if cutShort && last != nil && last.Reason == ReasonMoving {
 			return q.unserved(ctx, last) // the time went into the earlier attempts
 		}
-		if !t.follow(ctx, cluster, q.path, err) {
+		if !t.follow(ctx, cluster, q.path, err) || q.failIfMoving && errors.Is(err, ReasonMoving) {
 			return cluster.blame(err)
 		}
 		last, _ = errors.AsType[*Error](cluster.blame(err))

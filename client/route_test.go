@@ -147,6 +147,16 @@ func TestRouting_MovingCountsAsWaiting(t *testing.T) {
 	})
 }
 
+func TestRouting_LeaseFailsIfMoving(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("a")
+		f.drain(4 * time.Second)
+		_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1", FailIfMoving: true})
+		require.ErrorIs(t, err, client.ReasonMoving)
+		require.ErrorIs(t, err, client.ErrUnavailable)
+	})
+}
+
 func TestRouting_RangeWithoutAnOwnerAsksForASync(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		c := f.open("a")
