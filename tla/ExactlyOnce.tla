@@ -206,13 +206,13 @@ Spec == Init /\ [][Next]_vars
 EffectOnce == \A s \in Sequences : effects[s] <= 1
 
 \* A request has one answer, apart from "ended" and "acknowledged".
-OneAnswer ==
+OneResponse ==
     \A q \in replies : \A r \in replies :
         (q.sequence = r.sequence /\ {q.answer, r.answer} \cap {"ended", "acknowledged"} = {})
             => q.answer = r.answer
 
 \* The answers that the client received agree with the effects.
-AnswersAreTrue ==
+ResponsesAreTrue ==
     /\ \A h \in heard : h.answer = "done" => effects[h.sequence] > 0
     /\ \A h \in heard : h.answer = "never executed" => effects[h.sequence - 1] = 0
     /\ \A h \in heard : h.answer = "cancelled" => effects[h.sequence] = 0
@@ -222,7 +222,7 @@ RepliesInWindow == \A k \in kept : k.sequence > through /\ k.sequence <= through
 
 \* An obligation that no step may drop: the engine keeps the answer of every executed
 \* request until the client has it, as long as the session lives.
-AnswersAreKept ==
+ResponsesAreKept ==
     \A s \in Sequences : (effects[s] > 0 /\ ~over /\ ~Has(heard, s)) => Of(kept, s) # {}
 
 \* A request is rejected as acknowledged only if the client has its answer.

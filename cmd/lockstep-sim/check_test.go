@@ -64,7 +64,7 @@ func TestCheckRejects(t *testing.T) {
 		code int
 		says string
 	}{
-		{"damage", []string{damaged}, exitUsage, "lied.jsonl: history: line 62: "},
+		{"damage", []string{damaged}, exitUsage, "lied.jsonl: history: line 69: "},
 		{"no such file", []string{"nowhere.jsonl"}, exitMissing, "nowhere.jsonl"},
 		{"no file", nil, exitUsage, "FILE is missing"},
 		{"two files", []string{"a", "b"}, exitUsage, `unexpected argument "b"`},

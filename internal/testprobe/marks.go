@@ -168,7 +168,7 @@ const (
 	TransportFrameTornByReset
 	TCPOutOfCredit
 	TCPPeerSilent
-	ChoiceFellBack
+	TransportFellBack
 	SimnetForgottenConnection
 	SimnetTookTurns
 	SimnetNobodyToSendAgain
@@ -346,7 +346,7 @@ var markNames = [lastMark]string{
 	TransportFrameTornByReset: "transport: a stream was reset in the middle of a frame",
 	TCPOutOfCredit:            "tcp: a sender waited for credit",
 	TCPPeerSilent:             "tcp: a connection was lost because its peer was silent",
-	ChoiceFellBack:            "choice: only the transport that a process does not prefer has worked",
+	TransportFellBack:         "quictcp: only the transport that a process does not prefer has worked",
 	SimnetForgottenConnection: "simnet: a process sent data on a connection that its peer had forgotten",
 	SimnetTookTurns:           "simnet: several connections took turns on a link with limited bandwidth",
 	SimnetNobodyToSendAgain:   "simnet: lost data was not sent again because its sender was gone",

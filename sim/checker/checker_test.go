@@ -356,7 +356,7 @@ func TestReportAsDocument(t *testing.T) {
 	require.NoError(t, json.Unmarshal(text, &back))
 	assert.Equal(t, "safety", back.Outcome)
 	assert.Equal(t, len(log.Lines), back.Run.Events)
-	assert.Equal(t, 42, back.Run.Operations)
+	assert.Equal(t, 39, back.Run.Operations)
 	require.Len(t, back.Oracles, len(oracle.All())-2,
 		"liveness is not judged: the run was not followed to its end; permissions neither: nobody set permissions")
 	for _, o := range back.Oracles {

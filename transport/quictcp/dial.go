@@ -91,7 +91,7 @@ func (d *dialer) Dial(ctx context.Context, address string) (transport.Conn, erro
 		_ = won.conn.Close("the other transport works, too")
 		return conn, nil
 	}
-	testprobe.Reached(testprobe.ChoiceFellBack)
+	testprobe.Reached(testprobe.TransportFellBack)
 	d.remember(address, ctx.Err() == nil)
 	return won.conn, nil
 }

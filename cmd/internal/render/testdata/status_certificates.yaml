@@ -31,13 +31,13 @@ nodes:
       certificates:
         valid_until: "2028-12-22T00:00:00Z"
         issuer: 9f8e7d6c
-        CAs:
+        cas:
           - id: 0a1b2c3d
-            name: dev CA
+            name: dev authority
             valid_until: "2027-01-11T00:00:00Z"
             clients: 3
           - id: 9f8e7d6c
-            name: dev CA
+            name: dev authority
             valid_until: "2036-12-22T00:00:00Z"
             clients: 1
     lag: 0
@@ -68,9 +68,9 @@ nodes:
       certificates:
         valid_until: "2027-01-03T00:00:00Z"
         issuer: 0a1b2c3d
-        CAs:
+        cas:
           - id: 0a1b2c3d
-            name: dev CA
+            name: dev authority
             valid_until: "2027-01-11T00:00:00Z"
             clients: 3
     lag: 0
@@ -99,9 +99,9 @@ nodes:
       digest_index: 0
       uptime_ns: 5580000000000
     lag: 0
-CAs:
+cas:
   - id: 0a1b2c3d
-    name: dev CA
+    name: dev authority
     valid_until: "2027-01-11T00:00:00Z"
     trusted_by:
       - n1
@@ -110,7 +110,7 @@ CAs:
       - n2
     clients: 6
   - id: 9f8e7d6c
-    name: dev CA
+    name: dev authority
     valid_until: "2036-12-22T00:00:00Z"
     trusted_by:
       - n1

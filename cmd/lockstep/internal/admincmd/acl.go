@@ -119,9 +119,9 @@ func allowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:        "allow PRINCIPAL PATH [PERMISSIONS]",
 		SuggestFor: []string{"add", "grant", "set"},
 		Short:      "Give permissions to a client",
-		Long: `Gives permissions to a principal, at PATH and everywhere below it, in addition to its existing permissions.
-The default is admin, so that a team owns its namespace. A * at the end of PRINCIPAL matches any
-suffix, and * alone matches every client.` + permissionsHelp + `
+		Long: `Gives permissions to a principal, at PATH and everywhere below it, in addition to its existing
+permissions. The default is admin, so that a team owns its namespace. A * at the end of PRINCIPAL
+matches any suffix, and * alone matches every client.` + permissionsHelp + `
 
 The first rule must name an operator, because from then on all others may do only what rules
 allow. To prepare all rules first and set them at once: lockstep acl load --help.`,
@@ -193,8 +193,8 @@ func testACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:        "test PRINCIPAL PERMISSION PATH",
 		SuggestFor: []string{"can", "check", "can-i"},
 		Short:      "Check whether a client may do something, and by which rule",
-		Long: `Checks whether a principal has a permission at PATH, and which rule gives it. With --file, it uses the
-rules in a file and needs no cluster.` + permissionsHelp + `
+		Long: `Checks whether a principal has a permission at PATH, and which rule gives it. With --file, it uses
+the rules in a file and needs no cluster.` + permissionsHelp + `
 
 Exit codes: 0 the principal has the permission; 77 it does not.`,
 		Example: `  lockstep acl test team-a acquire /team-a/deploy

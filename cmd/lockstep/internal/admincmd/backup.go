@@ -25,8 +25,8 @@ func backupCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Aliases:    []string{"snapshot"}, // as in etcdctl
 		SuggestFor: []string{"backups", "dump", "snapshots", "export"},
 		Short:      "Back up the running cluster",
-		Long: `Backs up the whole state of the cluster: locks, values, sessions, policies and permissions. The cluster
-keeps serving clients. A node can also write scheduled backups: see backup.directory in its
+		Long: `Backs up the whole state of the cluster: locks, values, sessions, policies and permissions. The
+cluster keeps serving clients. A node can also write scheduled backups: see backup.directory in its
 configuration.
 
 To inspect or restore a backup, or to back up a stopped node, use "lockstepd backup".`,

@@ -29,8 +29,9 @@ func passwordsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Lists the passwords of the cluster. Only operators may do that.
 
 A caller of the HTTP API may present a password instead of a certificate. It then acts as the
-password's principal, with the permissions and quotas that "lockstep acl" gives to it. The cluster keeps
-only a hash, so a password cannot be shown again. Its ID is public: the 12 digits after "lockstep_".`,
+password's principal, with the permissions and quotas that "lockstep acl" gives to it. The cluster
+keeps only a hash, so a password cannot be shown again. Its ID is public: the 12 digits after
+"lockstep_".`,
 		Example: `  lockstep acl allow ci /builds acquire,value
   lockstep passwords issue ci --expires 90d
   lockstep passwords

@@ -84,7 +84,8 @@ All clusters must answer.
 
 The new cluster must be empty, and its nodes need the option "federation". Its name and those of
 its nodes must differ from all others, and its certificates must come from the same CA. It
-gets the permissions, passwords and rules of the others, and owns nothing until you move ranges to it.
+gets the permissions, passwords and rules of the others, and owns nothing until you move ranges to
+it.
 
 A cluster with the name of a lost one gets the ranges of that one. It does not know who holds
 their locks, so first wait until all old holders have stopped.`,
@@ -112,8 +113,8 @@ func syncCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 was killed, after a restore or a recovery, and after the members of a cluster have changed. A
 restored cluster is confirmed only if all clusters answer.
 
-With --from, all clusters first get the permissions, quotas, revoked certificates, passwords and rules
-of that one, and lose their own. To compare them first: lockstep acl --cluster NAME.
+With --from, all clusters first get the permissions, quotas, revoked certificates, passwords and
+rules of that one, and lose their own. To compare them first: lockstep acl --cluster NAME.
 
 If all clusters were restored, their backups may not know of one that was added later. Then list
 all with --clusters. If you leave one out, two clusters may grant the same locks.`,

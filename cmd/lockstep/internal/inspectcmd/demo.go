@@ -26,8 +26,8 @@ share three browsers.
 Some things go wrong. Deployments wait for one that waits for a migration, which hangs until you
 ask for its lock. Two transfers deadlock now and then. A report crashes while it holds a lock.
 
-The demo needs the permission "acquire" at /demo-shop, and frees its locks at the end. Without the permission
-"force", the lock of the crashed report stays for up to 20 seconds.`,
+The demo needs the permission "acquire" at /demo-shop, and frees its locks at the end. Without the
+permission "force", the lock of the crashed report stays for up to 20 seconds.`,
 		Example: "  lockstep demo &\n" + demoHints,
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -38,8 +38,8 @@ func historyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 granted a lock, who released or lost it, and which operator took it away and why. HELD is how
 long the lock was held. "released" does not mean that the command has succeeded: it may have been
 killed. Without PREFIX it also shows expired sessions, changes of the cluster's members, and
-rejected connections. WHY begins with the node that relayed the request, if it matters: "through n2".
-A line "new epoch" marks a restore or a recovery. Grants from before it may have no end.
+rejected connections. WHY begins with the node that relayed the request, if it matters: "through
+n2". A line "new epoch" marks a restore or a recovery. Grants from before it may have no end.
 
 Every node keeps an audit log. The node that answers asks all others, so nothing is missing if a
 node was down. No quorum is needed. If the log does not go back far enough, or has a gap, the
@@ -49,10 +49,10 @@ node may know more. Nodes write records in batches, so those of the last second 
 --action selects one or more of: granted, converted, released, expired, revoking (the holder was
 asked to release the lock), revoked, broken (taken away without asking), key-dropped (a client of
 Redis deleted or overwrote a key of its principal without comparing the value), left-locked (the
-session of a persistent lock ended), value-set, value-cleared, policy-set, permissions-set, routes-set,
-session-opened, session-ended, session-expired, lease-queued, members-changed,
-backup-sent, rejected, connection-rejected.
-Without --action, it shows all except session-opened and session-ended.`,
+session of a persistent lock ended), value-set, value-cleared, policy-set, permissions-set,
+routes-set, session-opened, session-ended, session-expired, lease-queued, members-changed,
+backup-sent, rejected, connection-rejected. Without --action, it shows all except session-opened
+and session-ended.`,
 		Example: `  lockstep history /deploy --since 7d
   lockstep history --action broken,revoked --since 24h
   lockstep history /orders --principal ci -o json | jq -r '.records[].client'`,
