@@ -133,7 +133,7 @@ func ExampleGrant_Extend() {
 }
 
 // Readers share the lock. A writer waits for all of them.
-func ExampleShared() {
+func ExampleWithMode_shared() {
 	ctx := context.Background()
 	c := connect()
 	defer c.Close()

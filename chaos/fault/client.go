@@ -21,7 +21,7 @@ var clientKinds = []Kind{
 		Tests: deadClientsExpire,
 		Does:  "all client processes are killed at once",
 		Heals: "the processes start again with new sessions",
-		begin: func(in *Injection, v values) error {
+		begin: func(in *Injection, _ values) error {
 			return in.each(in.liveClients(), func(client string) { in.crash(client, UnsyncedKept) })
 		},
 	},

@@ -8,12 +8,10 @@ type Handle[API any] struct{ api API }
 // NewHandle returns a handle that holds api.
 func NewHandle[API any](api API) Handle[API] { return Handle[API]{api} }
 
-func (h *Handle[API]) handle() *Handle[API] { return h }
+func (h *Handle[API]) handle() *Handle[API] { return h } //nolint:unused // Of calls it through the generic Provider
 
 // Provider is a type that embeds a [Handle].
 type Provider[API any] interface{ handle() *Handle[API] }
-
-var _ Provider[any] = (*Handle[any])(nil)
 
 // Of returns the internal API of a Client or a Cluster.
 func Of[API any](p Provider[API]) API { return p.handle().api }

@@ -29,8 +29,8 @@ func policyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short: "Show or change how the locks of a namespace are queued and granted",
 		Long: `Without flags, shows the rules that apply at PATH, or all rules that were set. With flags,
 changes the rules of the namespace at PATH, a first path segment such as /orders. PATH / sets
-the rules for all namespaces that have none. You need the admin permission at PATH, see "lockstep
-acl". While the access control list is empty, only operators can change rules.
+the rules for all namespaces that have none. You need the admin permission at PATH, see
+"lockstep acl". While the access control list is empty, only operators can change rules.
 
 --queue sets the order in which requests are served:
   fifo      in order of arrival
