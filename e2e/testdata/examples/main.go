@@ -40,7 +40,7 @@ func use(results ...any) {
 			fmt.Println("error:", r)
 		case *client.Client:
 			if r != nil {
-				fmt.Println("connected to", r.Members())
+				fmt.Println("connected to", r.Home().Members())
 				r.Close()
 			}
 		case *client.Lock:
