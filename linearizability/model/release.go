@@ -86,7 +86,7 @@ func (s *Service) cancelledLate(x *session, granted bool, its func(g *grant) boo
 		r.Cancel = history.CancelWasGranted
 		r.Grant = left[0].info()
 		r.And = history.ListOf(infos(left[1:])...)
-		r.HoldRemaining = s.remaining(left[len(left)-1].until)
+		r.HoldRemaining = s.remaining(left[0].until)
 	}
 	return r
 }
