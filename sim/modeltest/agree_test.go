@@ -77,7 +77,11 @@ func historyLimits(l engine.Limits) history.Limits {
 
 // mix says what else a log has: one request in acls changes permissions, one command in leases concerns a lease, and one in keys
 // concerns keys. One request in moves is that of a mover. 0 means none.
-type mix struct{ acls, leases, keys, moves int }
+type mix struct {
+	acls, leases, keys, moves int
+	// lowMemory makes clients hoard locks under a memory limit that one principal can exhaust.
+	lowMemory bool
+}
 
 // agree applies a random log.
 func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
@@ -89,10 +93,13 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 	m := model.New(same)
 	w := newWorld(rng)
 	renewals := rand.New(rand.NewPCG(seed, 2)) // with its own stream, the logs stay as they are
-	w.acls, w.leases, w.hoards = with.acls, with.leases, with.acls > 0 && seed%5 == 2
+	w.acls, w.leases, w.hoards = with.acls, with.leases, with.lowMemory || with.acls > 0 && seed%5 == 2
 	if w.hoards {
 		limits.Sessions, limits.Locks, limits.RequestsPerLock, limits.HoldingsPerSession, limits.WaitsPerSession = 16, 32, 64, 64, 64
 		limits.ValueBytes = 128
+		if with.lowMemory {
+			limits.Locks = 16 // the memory limit derives from it
+		}
 		same = historyLimits(limits)
 		e, m = engine.New(engine.Config{Limits: limits, Epoch: 1}), model.New(same)
 	}

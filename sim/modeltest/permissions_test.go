@@ -138,6 +138,9 @@ func TestProp_ModelKnowsTheSamePermissions(t *testing.T) {
 	for seed := range uint64(300) {
 		agree(t, 10_000+seed, mix{acls: []int{4, 20}[seed%2]}, happened)
 	}
+	for seed := range uint64(40) {
+		agree(t, 11_000+seed, mix{acls: 20, leases: 4, lowMemory: true}, happened)
+	}
 	for _, r := range []history.Reason{history.ReasonForbidden, history.ReasonLockout, history.ReasonQuota} {
 		require.Positive(t, happened[r.String()], "nothing was rejected for %v", r)
 	}
