@@ -20,7 +20,8 @@ native: ## build it as native code: four times faster, but runs do not replay ex
 chaos-node:
 	@$(SCRIPTS)/build-sim.sh node
 
-WASIP1_PACKAGES = $(shell $(GO) list ./engine/... ./api/... ./transport/... ./nodes/... ./client/... | grep -v '^lockstep/nodes/disk')
+WASIP1_PACKAGES = $(shell $(GO) list ./engine/... ./api/... ./transport/... ./nodes/... ./client/... | \
+  grep -Ev '^lockstep/nodes/(disk|audit/auditlog)')
 wasip1: guest ## check that the core packages compile for WebAssembly
 	@GOOS=wasip1 GOARCH=wasm $(GO) build -modfile=sim/guest.mod -tags probes -trimpath -overlay $(BIN)/overlay/guest/overlay.json \
 	  $(call nonempty,core packages,$(WASIP1_PACKAGES))
