@@ -96,7 +96,7 @@ func TestU9_DelayedInstallationChangesNothing(t *testing.T) {
 		last := c.proposeMany("acknowledged", 10)
 		c.agreed(last)
 		// Let the follower take any snapshot that is due, because that also truncates its log.
-		time.Sleep(3 * time.Second)
+		clocks.Steady().Mono.Sleep(3 * time.Second)
 		follower := c.follower()
 		before := follower.raft.Stats()
 		require.Greater(t, before.LastIndex, meta.Index)
