@@ -140,6 +140,10 @@ func clientsFindWhatGoFinds(t *testing.T, all []installedClient) {
 	edited, err := filepath.Glob(dir + "/edited-*")
 	require.NoError(t, err)
 	require.NotEmpty(t, edited)
+	require.NoError(t, os.CopyFS(dir+"/shared", os.DirFS("../internal/clientconfig/testdata")))
+	shared, err := filepath.Glob(dir + "/shared/*/*.yaml")
+	require.NoError(t, err)
+	edited = append(edited, shared...)
 	settings, rng := make([]clientSetting, 500), rand.New(rand.NewPCG(1, 0))
 	for i := range settings {
 		settings[i] = generateClientSetting(rng, dir)

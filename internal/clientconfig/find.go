@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -112,11 +111,11 @@ func (f *finder) checked() (*Found, error) {
 	if err := transport.Name(f.found.Transport.Value).Validate(); err != nil {
 		return nil, withOrigin(f.found.Transport.From, err)
 	}
-	if name := f.found.ServerName; name.Value != "" && !regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`).MatchString(name.Value) {
-		return nil, withOrigin(name.From, errors.New("the server name is not a DNS name: write it like locks.example.com"))
+	if err := checkServerName(f.found.ServerName.Value); err != nil {
+		return nil, withOrigin(f.found.ServerName.From, err)
 	}
-	if only := f.found.OnlyEndpoints; !slices.Contains([]string{"", "true", "false"}, only.Value) {
-		return nil, withOrigin(only.From, errors.New("write true or false"))
+	if err := checkBoolean(f.found.OnlyEndpoints.Value); err != nil {
+		return nil, withOrigin(f.found.OnlyEndpoints.From, err)
 	}
 	if err := f.found.hideText(); err != nil {
 		return nil, err

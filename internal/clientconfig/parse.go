@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,6 +64,7 @@ func Parse(name string, data []byte) (*Clusters, error) {
 			"`lockstep config add`, or copy the folder that `lockstepd certs client --endpoints` writes"}
 	}
 	r := reader{name: name, file: &Clusters{}}
+	r.checkSyntax(root)
 	r.options("", root, []string{keyDefault, keyClusters}, r.option)
 	if len(r.problems) == 0 && len(r.file.All) == 0 && r.file.Default == "" {
 		r.addError(root, keyClusters, "is missing: add a cluster with `lockstep config add`")
@@ -82,6 +84,17 @@ func (r *reader) addError(at *yaml.Node, key, format string, args ...any) *Error
 	problem := &Error{File: r.name, Line: at.Line, Key: key, Detail: fmt.Sprintf(format, args...)}
 	r.problems = append(r.problems, problem)
 	return problem
+}
+
+// checkSyntax rejects the YAML features that not every client can parse, so that a file that works
+// with the CLI works in every language.
+func (r *reader) checkSyntax(node *yaml.Node) {
+	if node.Anchor != "" || node.Style&(yaml.TaggedStyle|yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
+		r.addError(node, "", "YAML anchors, tags and block scalars are not supported: write a plain or quoted value")
+	}
+	for _, child := range node.Content {
+		r.checkSyntax(child)
+	}
 }
 
 // options calls read for each option of a mapping. It accepts only the known names, or any name if
@@ -128,6 +141,7 @@ func (r *reader) cluster(key string, name, value *yaml.Node) {
 	before := len(r.problems)
 	r.options(key+".", value, append(required, keyTransport, keyServerName, keyOnlyEndpoints), func(key string, name, value *yaml.Node) {
 		c.Lines[name.Value] = name.Line
+		var err error
 		switch name.Value {
 		case keyEndpoints:
 			c.Endpoints = r.endpoints(key, value)
@@ -139,13 +153,16 @@ func (r *reader) cluster(key string, name, value *yaml.Node) {
 			c.Key = r.path(key, value)
 		case keyServerName:
 			c.ServerName = r.text(key, value)
+			err = checkServerName(c.ServerName)
 		case keyOnlyEndpoints:
 			c.OnlyEndpoints = r.text(key, value)
+			err = checkBoolean(c.OnlyEndpoints)
 		case keyTransport:
 			c.Transport = r.text(key, value)
-			if err := transport.Name(c.Transport).Validate(); err != nil {
-				r.addError(value, key, "%v", err)
-			}
+			err = transport.Name(c.Transport).Validate()
+		}
+		if err != nil {
+			r.addError(value, key, "%v", err)
 		}
 	})
 	r.file.All = append(r.file.All, c)
@@ -183,6 +200,20 @@ func CheckAddress(address string) error {
 	_, port, err := net.SplitHostPort(address)
 	if number, addError := strconv.ParseUint(port, 10, 16); err != nil || addError != nil || number == 0 {
 		return fmt.Errorf("%q is not an address: use host:port, such as 10.0.0.1:7411", address)
+	}
+	return nil
+}
+
+func checkServerName(name string) error {
+	if name != "" && !regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`).MatchString(name) {
+		return errors.New("the server name is not a DNS name: write it like locks.example.com")
+	}
+	return nil
+}
+
+func checkBoolean(value string) error {
+	if !slices.Contains([]string{"", "true", "false"}, value) {
+		return errors.New("write true or false")
 	}
 	return nil
 }

@@ -196,3 +196,26 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// The end-to-end tests also run the Python and TypeScript clients on these files, and compare their
+// results and error positions with this package's.
+func TestSharedFiles(t *testing.T) {
+	files, err := filepath.Glob("testdata/*valid/*.yaml")
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			all, err := ReadFile(file)
+			dir := filepath.Dir(file)
+			if filepath.Base(dir) == "invalid" {
+				require.ErrorAs(t, err, new(*Error))
+				return
+			}
+			require.NoError(t, err)
+			c := all.Named("a")
+			assert.Equal(t, []string{"h:1", "[::1]:2"}, c.Endpoints)
+			assert.Equal(t, filepath.Join(dir, "ca.pem"), c.CA)
+			assert.Equal(t, filepath.Join(dir, "cert.pem"), c.Cert)
+		})
+	}
+}
