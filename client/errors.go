@@ -71,6 +71,8 @@ const (
 	// Convert if this owner holds the grant that is being revoked. With ErrLost it says why the
 	// grant has ended.
 	ReasonRevoked Reason = "the lock is revoked"
+	// ReasonAdopted: another caller has adopted the lease. Leave the work to that caller.
+	ReasonAdopted Reason = "the lease is adopted"
 )
 
 // Reasons that come with ErrLost.

@@ -118,6 +118,7 @@ var rejections = map[lockstepv1.Reason]struct {
 	lockstepv1.Reason_REASON_LOCKOUT:            {ErrInvalid, ReasonLockout},
 	lockstepv1.Reason_REASON_QUOTA:              {ErrUnavailable, ReasonLimit},
 	lockstepv1.Reason_REASON_HELD:               {ErrHeld, ""},
+	lockstepv1.Reason_REASON_ADOPTED:            {ErrHeld, ReasonAdopted},
 	lockstepv1.Reason_REASON_REVOKED:            {ErrHeld, ReasonRevoked},
 	lockstepv1.Reason_REASON_UPGRADE_CONFLICT:   {ErrHeld, ReasonUpgradeConflict},
 	lockstepv1.Reason_REASON_DEADLOCK:           {ErrHeld, ReasonDeadlock},

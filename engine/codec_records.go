@@ -175,6 +175,8 @@ func (x codec) leaseRecord(s *session) codec {
 	x = x.uint(&s.lease.request).string(&s.lease.path).logTime(&s.lease.claimBy).span(&s.longestHold, MaxKeyHold).byte((*byte)(&s.lost))
 	if s.isKey() {
 		x = x.string(&s.lease.data)
+	} else {
+		x = x.uint(&s.adopter)
 	}
 	return x.outcomes(s).ages(s)
 }

@@ -11,6 +11,9 @@ func leasesWellFormed(e *Engine, s *session) error {
 	if s.isKey() && s.lease.claimBy != 0 || !s.isKey() && s.ttl > MaxHold || len(s.lease.data) > MaxValueBytes {
 		return violated("key: %t, to be claimed by %d, hold %v, %d bytes of value", s.isKey(), s.lease.claimBy, s.ttl, len(s.lease.data))
 	}
+	if s.adopter != 0 && (s.isKey() || s.ttl == 0 || s.lease.claimBy != 0) {
+		return violated("it is adopted; key: %t, hold %v, to be claimed by %d", s.isKey(), s.ttl, s.lease.claimBy)
+	}
 	if s.lease.claimBy != 0 {
 		if item, _ := e.due.Get(s.claimKey()); item.kind != dueClaim {
 			return violated("the claim by %d is not indexed", s.lease.claimBy)

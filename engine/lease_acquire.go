@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -150,7 +151,7 @@ func (e *Engine) acquireAgain(s *session, c *AcquireLease) Result {
 	if s.lease.request != e.fingerprintOf(c) {
 		return e.reject(ReasonSecretReused)
 	}
-	rejection := e.unreliable(s)
+	rejection := cmp.Or(e.checkAdopter(s, 0 /* adopter */), e.unreliable(s))
 	if s.lease.claimBy == 0 {
 		if rejection != nil {
 			return rejection

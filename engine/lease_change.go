@@ -23,6 +23,9 @@ type ExtendLease struct {
 	Hold time.Duration
 	// Nonce, if not 0, keeps a retry from moving the end again.
 	Nonce uint64
+	// Adopter, if not 0, is a random ID of the caller. The first extension with one adopts the lease.
+	// From then on, commands without that ID are rejected.
+	Adopter uint64
 }
 
 // ReleaseLease ends a lease or its wait. If the lease has not begun, it never will. A principal that does not own the lease needs
@@ -35,6 +38,8 @@ type ReleaseLease struct {
 	// Path and Token are conditions, as in ExtendLease.
 	Path  string
 	Token Token
+	// Adopter is ignored unless the lease is adopted.
+	Adopter uint64
 }
 
 func (c *ExtendLease) check() string {
@@ -62,11 +67,18 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 	if rejection := e.chargeForLease(c.Principal, s); rejection != nil {
 		return rejection
 	}
-	if rejection := cmp.Or(e.forbidsLease(c.Principal, s), e.unreliable(s)); rejection != nil {
+	if rejection := cmp.Or(e.forbidsLease(c.Principal, s), e.checkAdopter(s, c.Adopter), e.unreliable(s)); rejection != nil {
 		return rejection
 	}
 	if s.lease.claimBy != 0 || !s.fulfills(c.Path, c.Token) {
 		return e.rejectionIn(receipt{reason: ReasonNotHolder})
+	}
+	if c.Adopter != s.adopter {
+		if s.ttl == 0 {
+			return e.invalid("a lease without a TTL cannot be adopted, because it would outlive its adopter: acquire it with a TTL")
+		}
+		s = e.touchSession(s)
+		s.adopter = c.Adopter // even if another caller has used the nonce
 	}
 	if c.Nonce != 0 {
 		hash := sha256.Sum256(binary.BigEndian.AppendUint64(c.SecretHash[:], c.Nonce))
@@ -98,6 +110,9 @@ func (e *Engine) releaseLease(c *ReleaseLease) Result {
 			return rejection
 		}
 	}
+	if rejection := e.checkAdopter(s, c.Adopter); rejection != nil {
+		return rejection
+	}
 	switch {
 	case e.overdue(s): // its lock delay must follow
 		return e.unreliable(s)
@@ -108,6 +123,14 @@ func (e *Engine) releaseLease(c *ReleaseLease) Result {
 	e.empty(s, EndCancelled, EndReleased)
 	e.endLease(s, receiptOfEnd(EndReleased))
 	return &Done{Position: e.position()}
+}
+
+// checkAdopter returns a rejection if another caller has adopted the lease, and otherwise nil.
+func (e *Engine) checkAdopter(s *session, adopter uint64) Result {
+	if s.adopter != 0 && s.adopter != adopter {
+		return e.reject(ReasonAdopted)
+	}
+	return nil
 }
 
 // releaseNothing answers the release of a secret that no lease has.

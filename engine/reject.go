@@ -161,6 +161,8 @@ func detail(reason Reason, c Cause) string {
 		return "the lease has ended (" + c.EndReason.String() + "): stop the work, and acquire the lock again with a new secret"
 	case ReasonTimedOut:
 		return "others held the lock for as long as the request could wait: try again with a new secret"
+	case ReasonAdopted:
+		return "another caller has adopted the lease: only the adopter can use, extend or release it"
 	case ReasonSecretReused:
 		return "the secret was used for a different request: generate a new one for each"
 	default:

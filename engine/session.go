@@ -48,6 +48,8 @@ type session struct {
 	// longestHold is the longest hold that a lease has had besides its current ttl. A new epoch keeps it for as long. It is stored here
 	// because this record has room in its size class.
 	longestHold time.Duration
+	// adopter is the ID of the caller that adopted a lease, or 0. It is stored here for the same reason.
+	adopter uint64
 
 	// The following fields follow from the locks and are not encoded.
 	grants uint32

@@ -260,9 +260,9 @@ func (x codec) body(v Command) codec {
 	case *AcquireLease:
 		return x.acquireLease(v)
 	case *ExtendLease:
-		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token).duration(&v.Hold).uint(&v.Nonce)
+		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token).duration(&v.Hold).uint(&v.Nonce).uint(&v.Adopter)
 	case *ReleaseLease:
-		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token)
+		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token).uint(&v.Adopter)
 	case *ChangeKeys:
 		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).string(&v.Host).keyChanges(&v.Keys).bool(&v.IsRetry)
 	case *RequireRoutes:
@@ -664,6 +664,8 @@ const (
 	ReasonSpread Reason = 40
 	// ReasonRoutes: This change of the routes is not possible now. The detail says why.
 	ReasonRoutes Reason = 41
+	// ReasonAdopted: Another caller has adopted the lease. Only the adopter can extend or release it.
+	ReasonAdopted Reason = 42
 )
 
 var reasonNames = []string{
@@ -704,4 +706,5 @@ var reasonNames = []string{
 	ReasonCrossShard:           "cross shard",
 	ReasonSpread:               "spread",
 	ReasonRoutes:               "routes",
+	ReasonAdopted:              "adopted",
 }

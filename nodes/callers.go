@@ -36,18 +36,17 @@ func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
 	return n.server.Admit(peer)
 }
 
-// Watch serves one watch of a caller from Admit. It checks the request's fields and the caller's permissions and quota as on a watch
-// stream, and calls send with one frame at a time. It returns nil after the frame that ends the watch, which may be a rejection.
-// The error comes from send, is the cause of ctx, wraps serve.ErrEnded, or says that this node is not a member. Any number of
-// goroutines may call Watch for one caller.
-func (n *Node) Watch(ctx context.Context, caller *serve.Caller, start *lockstepv1.StartWatch, send watch.Send) error {
+// Watch serves a set of watches for a caller from Admit; see watch.Hub.Watch. It calls send with one
+// frame at a time. The error may also wrap serve.ErrEnded, or say that this node is not a member. Any
+// number of goroutines may call Watch for one caller.
+func (n *Node) Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.Send) error {
 	ctx, cancel := caller.Context(ctx)
 	defer cancel()
 	deps, err := n.watcher(ctx, caller.Principal())
 	if err != nil {
 		return err
 	}
-	return n.hub.Watch(ctx, deps, start, send)
+	return n.hub.Watch(ctx, deps, set, send)
 }
 
 func (n *Node) serveWatches(ctx context.Context, in *peers.Inbound) {

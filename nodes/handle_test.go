@@ -147,7 +147,7 @@ func TestWatchWithoutAStreamIsChecked(t *testing.T) {
 			return nil
 		}
 		watch := func(prefix string, send func(context.Context, *lockstepv1.WatchFrame) error) error {
-			return c.Node(node).Watch(t.Context(), h.Caller, &lockstepv1.StartWatch{Watch: 1, Prefix: prefix}, send)
+			return c.Node(node).Watch(t.Context(), h.Caller, &lockstepv1.WatchSet{Watches: []*lockstepv1.StartWatch{{Watch: 1, Prefix: prefix}}}, send)
 		}
 		require.NoError(t, watch("no path", note))
 		assert.Equal(t, lockstepv1.WatchEnded_REASON_INVALID, ended)
@@ -457,7 +457,8 @@ func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 			&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}})
 		_, errs["Backup"] = h.Backup(&got, func() {})
 		errs["Report"] = h.Report(&got, func() {})
-		errs["Watch"] = c.Node(node).Watch(t.Context(), h.Caller, &lockstepv1.StartWatch{Watch: 1, Prefix: "/", WithListing: true},
+		errs["Watch"] = c.Node(node).Watch(t.Context(), h.Caller,
+			&lockstepv1.WatchSet{Watches: []*lockstepv1.StartWatch{{Watch: 1, Prefix: "/", WithListing: true}}},
 			func(_ context.Context, f *lockstepv1.WatchFrame) error {
 				got.WriteString(f.String())
 				return nil

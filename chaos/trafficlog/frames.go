@@ -65,11 +65,12 @@ func viewOf(f *lockstepv1.NodeFrame) history.View {
 		return v
 	case *lockstepv1.NodeFrame_LockList:
 		v := readInfo(b.LockList.GetInfo(), b.LockList.GetMore())
-		v.Locks = each(b.LockList.GetLocks(), lockOf)
-		for _, l := range v.Locks {
-			for i := range l.Holders {
-				l.Holders[i].Path = l.Path // the message has the path only once
-			}
+		v.Locks = each(b.LockList.GetLocks(), lockWithPaths)
+		return v
+	case *lockstepv1.NodeFrame_LockInfo:
+		v := readInfo(b.LockInfo.GetInfo(), false /* more */)
+		if l := b.LockInfo.GetLock(); l != nil {
+			v.Locks = []history.Lock{lockWithPaths(l)}
 		}
 		return v
 	case *lockstepv1.NodeFrame_SessionList:
@@ -86,6 +87,15 @@ func viewOf(f *lockstepv1.NodeFrame) history.View {
 	default:
 		return history.View{Age: -1}
 	}
+}
+
+// lockWithPaths converts a lock and gives each holder its path, which the message has only once.
+func lockWithPaths(m *lockstepv1.Lock) history.Lock {
+	l := lockOf(m)
+	for i := range l.Holders {
+		l.Holders[i].Path = l.Path
+	}
+	return l
 }
 
 func sessionStateOf(r *lockstepv1.SessionState) history.View {

@@ -166,17 +166,19 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		}
 	case *lockstepv1.ClientFrame_ExtendLease:
 		return history.Command{
-			Kind:  history.CommandExtendLease,
-			Path:  b.ExtendLease.GetPath(),
-			Token: b.ExtendLease.GetToken(),
-			Hold:  time.Duration(b.ExtendLease.GetHoldNs()),
-			Nonce: b.ExtendLease.GetNonce(),
+			Kind:    history.CommandExtendLease,
+			Path:    b.ExtendLease.GetPath(),
+			Token:   b.ExtendLease.GetToken(),
+			Hold:    time.Duration(b.ExtendLease.GetHoldNs()),
+			Nonce:   b.ExtendLease.GetNonce(),
+			Adopter: b.ExtendLease.GetAdopter(),
 		}
 	case *lockstepv1.ClientFrame_ReleaseLease:
 		return history.Command{
-			Kind:  history.CommandReleaseLease,
-			Path:  b.ReleaseLease.GetPath(),
-			Token: b.ReleaseLease.GetToken(),
+			Kind:    history.CommandReleaseLease,
+			Path:    b.ReleaseLease.GetPath(),
+			Token:   b.ReleaseLease.GetToken(),
+			Adopter: b.ReleaseLease.GetAdopter(),
 		}
 	case *lockstepv1.ClientFrame_ChangeKeys:
 		return history.Command{
@@ -302,6 +304,12 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 	case *lockstepv1.ClientFrame_GetStatus:
 		return history.Command{
 			Kind: history.CommandGetStatus,
+		}
+	case *lockstepv1.ClientFrame_GetLock:
+		return history.Command{
+			Kind:  history.CommandGetLock,
+			Path:  b.GetLock.GetPath(),
+			Stale: time.Duration(b.GetLock.GetConsistency().GetStaleNs()),
 		}
 	}
 	return history.Command{}

@@ -20,7 +20,7 @@ import (
 const (
 	defaultTTL = 30 * time.Second
 	headerKey  = "Idempotency-Key"
-	// minKey is the minimum length of an idempotency key. A shorter one could be used twice by chance.
+	// minKey is the minimum length of an idempotency key or an adopter. A shorter one could be used twice by chance.
 	minKey = 16
 	// quotaBackoff is how long a waiting lease pauses when its principal is over its request quota.
 	quotaBackoff = 250 * time.Millisecond
@@ -33,15 +33,21 @@ func (c *call) acquire(ctx context.Context, m *lockstepv1.LeaseServiceAcquireReq
 		return nil, err
 	}
 	generated := len(request.GetSecret()) == 0
+	if generated && m.GetPoll() {
+		return nil, invalid("poll needs a secret that identifies the request: add `secret`")
+	}
 	if generated {
 		request.Secret = []byte(rand.Text())
 	}
-	lease, waited, err := c.claim(ctx, request)
+	lease, waited, err := c.claim(ctx, request, m.GetPoll())
 	if err != nil {
 		if generated {
 			c.withdraw(ctx, request.GetSecret(), err)
 		}
 		return nil, err
+	}
+	if lease.GetWaiter() != 0 {
+		return &lockstepv1.LeaseServiceAcquireResponse{Secret: string(request.GetSecret()), Lease: lease.GetSession(), Queued: true}, nil
 	}
 	g := lease.GetGrant()
 	return &lockstepv1.LeaseServiceAcquireResponse{
@@ -135,7 +141,10 @@ func (c *call) idempotencyKey() ([]byte, error) {
 
 // claim repeats a request until the lease is granted. Each retry keeps the lease's place in the queue, so the engine
 // withdraws the request if the client or this node goes away. waited is the log time between the first response and the last.
-func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lease *lockstepv1.Leased, waited time.Duration, err error) {
+// With poll, the client retries instead, and the returned lease may still be waiting.
+func (c *call) claim(
+	ctx context.Context, request *lockstepv1.AcquireLease, poll bool,
+) (lease *lockstepv1.Leased, waited time.Duration, err error) {
 	var first *lockstepv1.Leased
 	for {
 		response, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
@@ -147,7 +156,7 @@ func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lea
 		}
 		lease = response.GetLeased()
 		first = cmp.Or(first, lease)
-		if lease.GetWaiter() == 0 {
+		if lease.GetWaiter() == 0 || poll {
 			return lease, time.Duration(lease.GetTimeNs() - first.GetTimeNs()), nil
 		}
 		c.lasts = true
@@ -191,14 +200,43 @@ func additionalLocks(lease *lockstepv1.Leased) (locks []*lockstepv1.LeasedLock) 
 	return locks
 }
 
+// parseAdopter derives the adopter's ID from its random text. It returns 0 only for an empty text.
+func parseAdopter(adopter string) (uint64, error) {
+	if adopter == "" {
+		return 0, nil
+	}
+	if len(adopter) < minKey {
+		return 0, invalid("adopter has %d bytes: it needs at least %d random bytes", len(adopter), minKey)
+	}
+	sum := sha256.Sum256([]byte(adopter))
+	return max(binary.BigEndian.Uint64(sum[:]), 1), nil
+}
+
+// adopt implements LeaseService.Adopt.
+func (c *call) adopt(ctx context.Context, m *lockstepv1.LeaseServiceAdoptRequest) (*lockstepv1.LeaseServiceAdoptResponse, error) {
+	if m.GetAdopter() == "" {
+		return nil, invalid("adopter is missing: generate at least %d random bytes of text, and reuse them for retries", minKey)
+	}
+	r, err := c.extend(ctx, &lockstepv1.LeaseServiceExtendRequest{Secret: m.GetSecret(), TtlMs: m.TtlMs, Adopter: m.GetAdopter()})
+	if err != nil {
+		return nil, err
+	}
+	return &lockstepv1.LeaseServiceAdoptResponse{
+		Path: r.GetPath(), Token: r.GetToken(), Floor: r.Floor, ValidForMs: r.ValidForMs, And: r.GetAnd(), Lease: r.GetLease(),
+	}, nil
+}
+
 // extend implements LeaseService.Extend.
 func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse, error) {
 	key, keyErr := c.idempotencyKey()
 	hold, ttlErr := parseTTL(m.TtlMs)
-	if err := cmp.Or(keyErr, ttlErr); err != nil {
+	adopter, adopterErr := parseAdopter(m.GetAdopter())
+	if err := cmp.Or(keyErr, ttlErr, adopterErr); err != nil {
 		return nil, err
 	}
-	request := &lockstepv1.ExtendLease{Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken(), HoldNs: int64(hold)}
+	request := &lockstepv1.ExtendLease{
+		Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken(), HoldNs: int64(hold), Adopter: adopter,
+	}
 	if key != nil {
 		request.Nonce = binary.BigEndian.Uint64(key) | 1
 	}
@@ -215,8 +253,12 @@ func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendReque
 
 // release implements LeaseService.Release.
 func (c *call) release(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse, error) {
-	request := &lockstepv1.ReleaseLease{Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken()}
-	_, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: request}})
+	adopter, err := parseAdopter(m.GetAdopter())
+	if err != nil {
+		return nil, err
+	}
+	request := &lockstepv1.ReleaseLease{Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken(), Adopter: adopter}
+	_, err = c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: request}})
 	return new(lockstepv1.LeaseServiceReleaseResponse), retryableLimit(err)
 }
 

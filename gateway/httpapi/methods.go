@@ -67,6 +67,8 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 	switch m.Name() {
 	case "SetACL", "SetClusters", "SetRoutes", "CopyValues":
 		to.maxBytes = maxOperatorBody
+	case "Watch":
+		to.maxBytes = maxWatchBody
 	}
 	options := connect.WithHandlerOptions(readLimit(int(to.maxBytes)),
 		connect.WithCodec(codec("proto")), connect.WithCodec(codec("json")), connect.WithCodec(codec("json; charset=utf-8")))
@@ -107,6 +109,8 @@ func (c *call) respond(ctx context.Context, request proto.Message, responses pro
 	switch m := request.(type) {
 	case *lockstepv1.LeaseServiceAcquireRequest:
 		return c.acquire(ctx, m)
+	case *lockstepv1.LeaseServiceAdoptRequest:
+		return c.adopt(ctx, m)
 	case *lockstepv1.LeaseServiceExtendRequest:
 		return c.extend(ctx, m)
 	case *lockstepv1.LeaseServiceReleaseRequest:

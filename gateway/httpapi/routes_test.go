@@ -69,7 +69,7 @@ func TestCallersAreToldOfAMove(t *testing.T) {
 func TestMoveEndsAWatch(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *clienttest.Federation, a, _ user) {
 		for range 2 { // the second watch begins after the move
-			watch := streamOf[lockstepv1.WatchFrame](a, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/open"}, connect.WithProtoJSON())
+			watch := streamOf[lockstepv1.WatchFrame](a, "LockService/Watch", watchSet("/open"), connect.WithProtoJSON())
 			frame := next(t, watch)
 			f.Move(t, "/open", "b")
 			for began := clock.Now(); frame.GetEnded() == nil && clock.Since(began) < time.Minute; {

@@ -35,6 +35,8 @@ const (
 	maxHeader       = 16 << 10
 	maxBody         = 64 << 10
 	maxOperatorBody = 1 << 20
+	// maxWatchBody fits a full stream of watches with the longest paths.
+	maxWatchBody = 1 << 20
 	// requestOverhead estimates the memory that a request needs besides its body: a stack, headers and buffers.
 	requestOverhead = 16 << 10
 	// maxStreams exceeds the number of waiting leases that a principal may have. Otherwise a gRPC client could queue a release behind them.
@@ -45,7 +47,7 @@ const (
 type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
 	Admit(peer transport.Peer) (*serve.Caller, error)
-	Watch(ctx context.Context, caller *serve.Caller, start *lockstepv1.StartWatch, send watch.Send) error
+	Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.Send) error
 	// Meter may return nil.
 	Meter() serve.Meter
 }

@@ -186,7 +186,7 @@ func TestUnauthenticatedPeerCannotKeepAnHTTP2Connection(t *testing.T) {
 			return dial(b.servers["n1"], ""), nil
 		}
 		for _, via := range []connect.ClientOption{connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON()} {
-			watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", &lockstepv1.StartWatch{}, via)
+			watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", watchSet(""), via)
 			require.False(t, watch.Receive())
 			require.Equal(t, connect.CodeUnauthenticated, connect.CodeOf(watch.Err()))
 			clock.Sleep(time.Second)

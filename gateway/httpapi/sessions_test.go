@@ -45,7 +45,7 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 				events := streamOf[lockstepv1.FollowResponse](streaming, "SessionService/Follow", &lockstepv1.FollowRequest{}, via)
 				defer events.Close()
 				require.Equal(t, "a", next(t, events).GetSessionState().GetSession().GetPrincipal())
-				watch := streamOf[lockstepv1.WatchFrame](streaming, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/y"}, via)
+				watch := streamOf[lockstepv1.WatchFrame](streaming, "LockService/Watch", watchSet("/y"), via)
 				defer watch.Close()
 				require.NotNil(t, next(t, watch).GetStarted())
 				for range 7 {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/group/watch"
 	"lockstep/nodes/serve"
 )
 
@@ -34,8 +35,13 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 	}()
 	c.out.Header().Set("X-Accel-Buffering", "no") // or nginx holds the messages back
 	switch m := request.(type) {
-	case *lockstepv1.StartWatch:
-		m.Watch = max(m.GetWatch(), 1) // the stream carries only one watch, so its ID is optional
+	case *lockstepv1.WatchSet:
+		for _, start := range m.GetWatches() {
+			start.Watch = max(start.GetWatch(), 1) // a single watch needs no ID
+		}
+		if err := watch.CheckSet(m); err != nil {
+			return invalid("%v", err)
+		}
 		return c.conn.node.Watch(ctx, dedicated, m, func(_ context.Context, f *lockstepv1.WatchFrame) error { return send(f) })
 	case *lockstepv1.FollowRequest:
 		if err := c.parseSessions(m); err != nil {

@@ -14,15 +14,27 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
+// watchSet returns a request for watches that are numbered from 1.
+func watchSet(prefixes ...string) *lockstepv1.WatchSet {
+	set := new(lockstepv1.WatchSet)
+	for i, prefix := range prefixes {
+		set.Watches = append(set.Watches, &lockstepv1.StartWatch{Watch: uint64(i + 1), Prefix: prefix})
+	}
+	return set
+}
+
 func TestIdleWatchDiffersFromADeadOne(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		node := b.Followers()[0]
 		u := b.user("a", node)
-		hasty := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/", ConfirmMs: 1}, connect.WithGRPCWeb())
-		require.Contains(t, next(t, hasty).GetEnded().GetDetail(), "at least 250")
+		set := watchSet("/")
+		set.ConfirmMs = 1
+		hasty := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", set, connect.WithGRPCWeb())
+		require.False(t, hasty.Receive())
+		require.ErrorContains(t, hasty.Err(), "at least 250")
 		require.NoError(t, hasty.Close())
 
-		watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/x"}, connect.WithProtoJSON())
+		watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", watchSet("/x"), connect.WithProtoJSON())
 		defer watch.Close()
 		verdict := func() string {
 			for began := clock.Now(); ; {
@@ -63,7 +75,7 @@ func TestLargeAnswersAreCompressed(t *testing.T) {
 		require.Contains(t, plain.want("200", "Lock/ListLocks", `{"prefix":"/x"}`).body, "/x/99")
 
 		via := connect.WithClientOptions(connect.WithGRPCWeb(), connect.WithSendGzip())
-		bomb := streamOf[lockstepv1.WatchFrame](plain, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/x"}, via)
+		bomb := streamOf[lockstepv1.WatchFrame](plain, "LockService/Watch", watchSet("/x"), via)
 		defer bomb.Close()
 		require.False(t, bomb.Receive())
 		require.ErrorContains(t, bomb.Err(), "send it uncompressed")

@@ -99,7 +99,7 @@ func (c *call) lockState(path string, info lockInfo) error {
 	_, _, err = c.claim(c, &lockstepv1.AcquireLease{
 		Secret: []byte(secret), Label: c.label("Terraform of " + info.Who), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: value,
 		Host: host, ClientKind: lockstepv1.ClientKindTerraform,
-	})
+	}, false /* poll */)
 	if reasonOf(err) != lockstepv1.Reason_REASON_HELD {
 		return err // a lease of unknown outcome must not be withdrawn: a retry may have adopted it
 	}

@@ -45,6 +45,7 @@ type Command struct {
 	ACL          ACL                    `json:"acl,omitzero"`
 	AllowLockout bool                   `json:"allow_lockout,omitzero"`
 	Nonce        uint64                 `json:"nonce,omitzero,string"`
+	Adopter      uint64                 `json:"adopter,omitzero,string"`
 	Keys         List[KeyChange]        `json:"keys,omitzero"`
 	IsRetry      bool                   `json:"is_retry,omitzero"`
 	Federation   string                 `json:"federation,omitzero"`
@@ -120,6 +121,7 @@ const (
 	CommandListSessions        CommandKind = 35
 	CommandListWaiters         CommandKind = 36
 	CommandGetStatus           CommandKind = 37
+	CommandGetLock             CommandKind = 38
 )
 
 var commandKindNames = names{
@@ -160,6 +162,7 @@ var commandKindNames = names{
 	CommandListSessions:        "list-sessions",
 	CommandListWaiters:         "list-waiters",
 	CommandGetStatus:           "get-status",
+	CommandGetLock:             "get-lock",
 }
 
 // String returns the value's word.
@@ -624,6 +627,7 @@ const (
 	ReasonCrossShard           Reason = 39
 	ReasonSpread               Reason = 40
 	ReasonRoutes               Reason = 41
+	ReasonAdopted              Reason = 42
 )
 
 var reasonNames = names{
@@ -664,6 +668,7 @@ var reasonNames = names{
 	ReasonCrossShard:           "cross-shard",
 	ReasonSpread:               "spread",
 	ReasonRoutes:               "routes",
+	ReasonAdopted:              "adopted",
 }
 
 // String returns the value's word.

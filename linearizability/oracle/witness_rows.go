@@ -15,6 +15,11 @@ func (w *witness) shows(r *read) {
 	case history.CommandListLocks:
 		rows, more := w.locksOf(r)
 		compareRows(w, r, r.view.Locks, rows, more, sameLock)
+	case history.CommandGetLock:
+		// The lock is not filtered by permission: a node must reject the read instead of hiding the lock.
+		rows, _ := w.model.Locks(c.Path, "", 1)
+		rows = slices.DeleteFunc(rows, func(l history.Lock) bool { return l.Path != c.Path })
+		compareRows(w, r, r.view.Locks, rows, false /* more */, sameLock)
 	case history.CommandListSessions:
 		rows, more := filtered.Sessions(c.AfterNumber, page(c.Limit))
 		compareRows(w, r, r.view.Sessions, rows, more, equal)

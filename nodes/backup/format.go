@@ -28,7 +28,7 @@ import (
 // fields of the header.
 const (
 	magic   = "LOCKSTEP BACKUP "
-	version = 4
+	version = 5
 	// maxLine bounds the length of both lines.
 	maxLine = 1 << 20
 )

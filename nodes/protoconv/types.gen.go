@@ -113,6 +113,7 @@ func fromExtendLease(in *lockstepv1.ExtendLease) (out *engine.ExtendLease) {
 	out.Token = engine.Token(in.GetToken())
 	out.Hold = time.Duration(in.GetHoldNs())
 	out.Nonce = in.GetNonce()
+	out.Adopter = in.GetAdopter()
 	return out
 }
 
@@ -124,6 +125,7 @@ func fromReleaseLease(in *lockstepv1.ReleaseLease) (out *engine.ReleaseLease) {
 	out = new(engine.ReleaseLease)
 	out.Path = in.GetPath()
 	out.Token = engine.Token(in.GetToken())
+	out.Adopter = in.GetAdopter()
 	return out
 }
 

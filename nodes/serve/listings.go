@@ -73,6 +73,14 @@ func (p *page) reserve(records, bytes int) bool {
 	return true
 }
 
+func getLock(q *request) {
+	out := &lockstepv1.LockInfo{Info: q.view.info}
+	if l, found := q.view.Lock(q.path); found {
+		out.Lock = protoconv.Lock(&l, q.view.now, q.view.IsLease)
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockInfo{LockInfo: out}})
+}
+
 func listLocks(q *request) {
 	if q.frame.GetListLocks().GetSearch() != nil {
 		searchLocks(q)

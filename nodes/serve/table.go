@@ -43,6 +43,7 @@ var table = map[protoreflect.Name]*row{
 	"share_script": {who: anyPermission, consistency: byLeader, cost: ordinary, response: shareScript, check: checkScript},
 
 	// Listings.
+	"get_lock":       {who: readsLock, path: "path", consistency: asRequested, cost: large, response: getLock},
 	"list_locks":     {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listLocks, check: checkListLocks},
 	"list_waiters":   {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listWaiters, check: checkListWaiters},
 	"get_wait_graph": {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: getWaitGraph},

@@ -14,7 +14,9 @@ var commands = union{
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
 	// The first of them is history.FirstRead.
-	last: []protoreflect.Name{"bind_session", "get_session", "validate", "list_locks", "list_sessions", "list_waiters", "get_status"},
+	last: []protoreflect.Name{
+		"bind_session", "get_session", "validate", "list_locks", "list_sessions", "list_waiters", "get_status", "get_lock",
+	},
 	own: []field{
 		{key: "checked", typ: "bool", doc: "means that a write requires the current value to have Version"},
 		{key: "hierarchy", typ: "Switch", doc: "is what set-rules does to the hierarchy"},
@@ -145,4 +147,6 @@ var spelled = map[string]string{
 var initialisms = map[string]string{"ttl": "TTL", "acl": "ACL", "fifo": "FIFO"}
 
 // quoted lists the numbers that are strings in JSON, because they may need all 64 bits.
-var quoted = []string{"token", "floor", "previous", "first", "converts", "last_token", "grant", "version", "seed", "nonce", "digest"}
+var quoted = []string{
+	"token", "floor", "previous", "first", "converts", "last_token", "grant", "version", "seed", "nonce", "adopter", "digest",
+}

@@ -287,7 +287,7 @@ const (
 	WatchEnded_REASON_INVALID  WatchEnded_Reason = 4
 	// The client's principal has no permission to read anything below the prefix any more.
 	WatchEnded_REASON_FORBIDDEN WatchEnded_Reason = 5
-	// The client's principal has as many watches at this node as its quota allows.
+	// The client's principal has as many watches at this node as its quota allows, or the stream is full.
 	WatchEnded_REASON_QUOTA WatchEnded_Reason = 6
 	// Paths of the watch have moved to or from this cluster, or it does not serve the prefix. Start again with a listing, at their owners.
 	WatchEnded_REASON_MOVED WatchEnded_Reason = 7
@@ -341,7 +341,7 @@ func (x WatchEnded_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchEnded_Reason.Descriptor instead.
 func (WatchEnded_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57, 0}
 }
 
 type LockSearch_Order int32
@@ -397,7 +397,7 @@ func (x LockSearch_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LockSearch_Order.Descriptor instead.
 func (LockSearch_Order) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65, 0}
 }
 
 type SessionSearch_Order int32
@@ -453,7 +453,7 @@ func (x SessionSearch_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SessionSearch_Order.Descriptor instead.
 func (SessionSearch_Order) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68, 0}
 }
 
 type Leftover_Kind int32
@@ -508,7 +508,7 @@ func (x Leftover_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Leftover_Kind.Descriptor instead.
 func (Leftover_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92, 0}
 }
 
 type ChangeMember_Change int32
@@ -583,7 +583,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -594,7 +594,7 @@ type Hello struct {
 	// With KIND_RELAY and KIND_PEER: the sending node and the intended receiver.
 	FromNode string `protobuf:"bytes,8,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	ToNode   string `protobuf:"bytes,9,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
-	// The sender's protocol version. This is version 4.
+	// The sender's protocol version. This is version 5.
 	Version uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// The cluster that the sender wants to reach, or empty for any cluster.
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -1223,6 +1223,7 @@ type ClientFrame struct {
 	//	*ClientFrame_GetStatus
 	//	*ClientFrame_Convert
 	//	*ClientFrame_Extend
+	//	*ClientFrame_GetLock
 	//	*ClientFrame_SetRules
 	//	*ClientFrame_ListRules
 	//	*ClientFrame_ListDeadlocks
@@ -1431,6 +1432,15 @@ func (x *ClientFrame) GetExtend() *Extend {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_Extend); ok {
 			return x.Extend
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetGetLock() *GetLock {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_GetLock); ok {
+			return x.GetLock
 		}
 	}
 	return nil
@@ -1775,6 +1785,10 @@ type ClientFrame_Extend struct {
 	Extend *Extend `protobuf:"bytes,17,opt,name=extend,proto3,oneof"`
 }
 
+type ClientFrame_GetLock struct {
+	GetLock *GetLock `protobuf:"bytes,21,opt,name=get_lock,json=getLock,proto3,oneof"`
+}
+
 type ClientFrame_SetRules struct {
 	SetRules *SetRules `protobuf:"bytes,50,opt,name=set_rules,json=setRules,proto3,oneof"`
 }
@@ -1927,6 +1941,8 @@ func (*ClientFrame_Convert) isClientFrame_Body() {}
 
 func (*ClientFrame_Extend) isClientFrame_Body() {}
 
+func (*ClientFrame_GetLock) isClientFrame_Body() {}
+
 func (*ClientFrame_SetRules) isClientFrame_Body() {}
 
 func (*ClientFrame_ListRules) isClientFrame_Body() {}
@@ -2021,6 +2037,7 @@ type NodeFrame struct {
 	//	*NodeFrame_SessionList
 	//	*NodeFrame_WaiterList
 	//	*NodeFrame_Status
+	//	*NodeFrame_LockInfo
 	//	*NodeFrame_SessionEvents
 	//	*NodeFrame_RuleList
 	//	*NodeFrame_DeadlockList
@@ -2233,6 +2250,15 @@ func (x *NodeFrame) GetStatus() *Status {
 	if x != nil {
 		if x, ok := x.Body.(*NodeFrame_Status); ok {
 			return x.Status
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetLockInfo() *LockInfo {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_LockInfo); ok {
+			return x.LockInfo
 		}
 	}
 	return nil
@@ -2475,6 +2501,10 @@ type NodeFrame_Status struct {
 	Status *Status `protobuf:"bytes,17,opt,name=status,proto3,oneof"`
 }
 
+type NodeFrame_LockInfo struct {
+	LockInfo *LockInfo `protobuf:"bytes,21,opt,name=lock_info,json=lockInfo,proto3,oneof"`
+}
+
 type NodeFrame_SessionEvents struct {
 	// Only with id 0.
 	SessionEvents *SessionEvents `protobuf:"bytes,18,opt,name=session_events,json=sessionEvents,proto3,oneof"`
@@ -2581,6 +2611,8 @@ func (*NodeFrame_SessionList) isNodeFrame_Body() {}
 func (*NodeFrame_WaiterList) isNodeFrame_Body() {}
 
 func (*NodeFrame_Status) isNodeFrame_Body() {}
+
+func (*NodeFrame_LockInfo) isNodeFrame_Body() {}
 
 func (*NodeFrame_SessionEvents) isNodeFrame_Body() {}
 
@@ -3831,7 +3863,10 @@ type ExtendLease struct {
 	// The lease lasts for at least this long from now on. 0 stands for the hold with which it was acquired.
 	HoldNs int64 `protobuf:"varint,4,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
 	// If not 0, a retry with the same nonce does not move the end again.
-	Nonce         uint64 `protobuf:"fixed64,5,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	Nonce uint64 `protobuf:"fixed64,5,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	// If not 0: a random ID of the caller. The first extension with an adopter adopts the lease, which
+	// must have a hold. From then on, requests without that ID are rejected with REASON_ADOPTED.
+	Adopter       uint64 `protobuf:"varint,6,opt,name=adopter,proto3" json:"adopter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3901,13 +3936,22 @@ func (x *ExtendLease) GetNonce() uint64 {
 	return 0
 }
 
+func (x *ExtendLease) GetAdopter() uint64 {
+	if x != nil {
+		return x.Adopter
+	}
+	return 0
+}
+
 // ReleaseLease ends a lease, or withdraws its request, even if that has not arrived yet. The response is Done.
 type ReleaseLease struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Secret []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	// As in ExtendLease.
-	Path          string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	Token         uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Path  string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	// Required if the lease is adopted, and ignored otherwise.
+	Adopter       uint64 `protobuf:"varint,4,opt,name=adopter,proto3" json:"adopter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3959,6 +4003,13 @@ func (x *ReleaseLease) GetPath() string {
 func (x *ReleaseLease) GetToken() uint64 {
 	if x != nil {
 		return x.Token
+	}
+	return 0
+}
+
+func (x *ReleaseLease) GetAdopter() uint64 {
+	if x != nil {
+		return x.Adopter
 	}
 	return 0
 }
@@ -4586,7 +4637,7 @@ func (x *Leased) GetPosition() *Position {
 	return nil
 }
 
-// SetValue writes the value of a lock. ListLocks reads it.
+// SetValue writes the value of a lock. GetLock reads it.
 type SetValue struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -5743,7 +5794,7 @@ func (*ConfirmWatches) Descriptor() ([]byte, []int) {
 
 type StartWatch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Chosen by the client, and unique on the stream.
+	// Chosen by the client, unique on the stream, and not 0. In a WatchSet, the default is 1.
 	Watch uint64 `protobuf:"varint,1,opt,name=watch,proto3" json:"watch,omitempty"`
 	// Watch this path and everything below it. "/" means everything.
 	Prefix string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
@@ -5752,10 +5803,7 @@ type StartWatch struct {
 	// Send events after this position. If unset, send events from now on.
 	After *Position `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
 	// Send a listing of the locks first, then the events after it.
-	WithListing bool `protobuf:"varint,5,opt,name=with_listing,json=withListing,proto3" json:"with_listing,omitempty"`
-	// Only for the method Watch: the node sends `confirmed` or `unconfirmed` about this often. At least 250; 0 means 5,000. Such a
-	// confirmation covers the commands that were acknowledged until a quarter of this time before it was due.
-	ConfirmMs     uint32 `protobuf:"varint,6,opt,name=confirm_ms,json=confirmMs,proto3" json:"confirm_ms,omitempty"`
+	WithListing   bool `protobuf:"varint,5,opt,name=with_listing,json=withListing,proto3" json:"with_listing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5825,11 +5873,81 @@ func (x *StartWatch) GetWithListing() bool {
 	return false
 }
 
-func (x *StartWatch) GetConfirmMs() uint32 {
+// WatchSet opens an HTTP stream with a fixed set of watches. To change the set, the client closes
+// the stream and opens another one at any node, with each watch's last position as `after`. A watch
+// whose listing was incomplete must request it again. The request may have up to 1 MiB, and counts
+// once toward the request quota, however many watches it has.
+//
+// A watch that fails gets an `ended` frame, and the others continue. The stream ends after its last
+// watch.
+type WatchSet struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 1,024 watches. They start in this order, and those over a limit end with REASON_QUOTA, so
+	// list the oldest first.
+	Watches []*StartWatch `protobuf:"bytes,1,rep,name=watches,proto3" json:"watches,omitempty"`
+	// The node sends `confirmed` or `unconfirmed` once all watches have started, and then about this
+	// often. At least 250; 0 means 5,000. A confirmation covers the commands that were acknowledged
+	// until a quarter of this time before it was due. It follows the listings, the missed events and
+	// the current position of every watch. So a client that waits for the first confirmation before
+	// it reopens the stream always makes progress.
+	ConfirmMs uint32 `protobuf:"varint,2,opt,name=confirm_ms,json=confirmMs,proto3" json:"confirm_ms,omitempty"`
+	// A random ID of up to 64 bytes, which the client reuses when it reopens the stream. The node first
+	// ends the principal's previous stream with this ID, so that its watches do not count toward the
+	// quota twice. Optional. Do not share it between clients or with a forked process.
+	StreamId      string `protobuf:"bytes,3,opt,name=stream_id,json=streamId,proto3" json:"stream_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchSet) Reset() {
+	*x = WatchSet{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchSet) ProtoMessage() {}
+
+func (x *WatchSet) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchSet.ProtoReflect.Descriptor instead.
+func (*WatchSet) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *WatchSet) GetWatches() []*StartWatch {
+	if x != nil {
+		return x.Watches
+	}
+	return nil
+}
+
+func (x *WatchSet) GetConfirmMs() uint32 {
 	if x != nil {
 		return x.ConfirmMs
 	}
 	return 0
+}
+
+func (x *WatchSet) GetStreamId() string {
+	if x != nil {
+		return x.StreamId
+	}
+	return ""
 }
 
 type StopWatch struct {
@@ -5841,7 +5959,7 @@ type StopWatch struct {
 
 func (x *StopWatch) Reset() {
 	*x = StopWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5853,7 +5971,7 @@ func (x *StopWatch) String() string {
 func (*StopWatch) ProtoMessage() {}
 
 func (x *StopWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5866,7 +5984,7 @@ func (x *StopWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWatch.ProtoReflect.Descriptor instead.
 func (*StopWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StopWatch) GetWatch() uint64 {
@@ -5894,7 +6012,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5906,7 +6024,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5919,7 +6037,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *WatchFrame) GetWatch() uint64 {
@@ -6046,7 +6164,7 @@ type WatchConfirmed struct {
 
 func (x *WatchConfirmed) Reset() {
 	*x = WatchConfirmed{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6058,7 +6176,7 @@ func (x *WatchConfirmed) String() string {
 func (*WatchConfirmed) ProtoMessage() {}
 
 func (x *WatchConfirmed) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6071,7 +6189,7 @@ func (x *WatchConfirmed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchConfirmed.ProtoReflect.Descriptor instead.
 func (*WatchConfirmed) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *WatchConfirmed) GetAclVersion() uint64 {
@@ -6092,7 +6210,7 @@ type WatchStarted struct {
 
 func (x *WatchStarted) Reset() {
 	*x = WatchStarted{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6222,7 @@ func (x *WatchStarted) String() string {
 func (*WatchStarted) ProtoMessage() {}
 
 func (x *WatchStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6235,7 @@ func (x *WatchStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStarted.ProtoReflect.Descriptor instead.
 func (*WatchStarted) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WatchStarted) GetPosition() *Position {
@@ -6145,7 +6263,7 @@ type WatchEvents struct {
 
 func (x *WatchEvents) Reset() {
 	*x = WatchEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6157,7 +6275,7 @@ func (x *WatchEvents) String() string {
 func (*WatchEvents) ProtoMessage() {}
 
 func (x *WatchEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6170,7 +6288,7 @@ func (x *WatchEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEvents.ProtoReflect.Descriptor instead.
 func (*WatchEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WatchEvents) GetEvents() []*Event {
@@ -6202,7 +6320,7 @@ type WatchEnded struct {
 
 func (x *WatchEnded) Reset() {
 	*x = WatchEnded{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6214,7 +6332,7 @@ func (x *WatchEnded) String() string {
 func (*WatchEnded) ProtoMessage() {}
 
 func (x *WatchEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6227,7 +6345,7 @@ func (x *WatchEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEnded.ProtoReflect.Descriptor instead.
 func (*WatchEnded) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WatchEnded) GetReason() WatchEnded_Reason {
@@ -6278,7 +6396,7 @@ type SessionEvents struct {
 
 func (x *SessionEvents) Reset() {
 	*x = SessionEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6290,7 +6408,7 @@ func (x *SessionEvents) String() string {
 func (*SessionEvents) ProtoMessage() {}
 
 func (x *SessionEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6303,7 +6421,7 @@ func (x *SessionEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvents.ProtoReflect.Descriptor instead.
 func (*SessionEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SessionEvents) GetSession() uint64 {
@@ -6339,7 +6457,7 @@ type Consistency struct {
 
 func (x *Consistency) Reset() {
 	*x = Consistency{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6351,7 +6469,7 @@ func (x *Consistency) String() string {
 func (*Consistency) ProtoMessage() {}
 
 func (x *Consistency) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6364,7 +6482,7 @@ func (x *Consistency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consistency.ProtoReflect.Descriptor instead.
 func (*Consistency) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Consistency) GetStaleNs() int64 {
@@ -6395,7 +6513,7 @@ type ReadInfo struct {
 
 func (x *ReadInfo) Reset() {
 	*x = ReadInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6407,7 +6525,7 @@ func (x *ReadInfo) String() string {
 func (*ReadInfo) ProtoMessage() {}
 
 func (x *ReadInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6420,7 +6538,7 @@ func (x *ReadInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadInfo.ProtoReflect.Descriptor instead.
 func (*ReadInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReadInfo) GetNode() string {
@@ -6484,7 +6602,7 @@ type ClockMark struct {
 
 func (x *ClockMark) Reset() {
 	*x = ClockMark{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6496,7 +6614,7 @@ func (x *ClockMark) String() string {
 func (*ClockMark) ProtoMessage() {}
 
 func (x *ClockMark) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6509,7 +6627,7 @@ func (x *ClockMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockMark.ProtoReflect.Descriptor instead.
 func (*ClockMark) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ClockMark) GetLogTimeNs() uint64 {
@@ -6524,6 +6642,114 @@ func (x *ClockMark) GetClockNs() int64 {
 		return x.ClockNs
 	}
 	return 0
+}
+
+// GetLock reads one lock with its value. The response is LockInfo. A listing omits locks that the
+// principal may not read or that another cluster owns. GetLock rejects the request instead, with
+// REASON_FORBIDDEN or REASON_MOVED.
+type GetLock struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Consistency   *Consistency           `protobuf:"bytes,2,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetLock) Reset() {
+	*x = GetLock{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetLock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetLock) ProtoMessage() {}
+
+func (x *GetLock) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetLock.ProtoReflect.Descriptor instead.
+func (*GetLock) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *GetLock) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *GetLock) GetConsistency() *Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return nil
+}
+
+type LockInfo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unset if the lock has no record: it is free and has no value.
+	Lock          *Lock     `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
+	Info          *ReadInfo `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LockInfo) Reset() {
+	*x = LockInfo{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LockInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LockInfo) ProtoMessage() {}
+
+func (x *LockInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LockInfo.ProtoReflect.Descriptor instead.
+func (*LockInfo) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *LockInfo) GetLock() *Lock {
+	if x != nil {
+		return x.Lock
+	}
+	return nil
+}
+
+func (x *LockInfo) GetInfo() *ReadInfo {
+	if x != nil {
+		return x.Info
+	}
+	return nil
 }
 
 type ListLocks struct {
@@ -6543,7 +6769,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6555,7 +6781,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6568,7 +6794,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -6627,7 +6853,7 @@ type LockSearch struct {
 
 func (x *LockSearch) Reset() {
 	*x = LockSearch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6639,7 +6865,7 @@ func (x *LockSearch) String() string {
 func (*LockSearch) ProtoMessage() {}
 
 func (x *LockSearch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6652,7 +6878,7 @@ func (x *LockSearch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockSearch.ProtoReflect.Descriptor instead.
 func (*LockSearch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LockSearch) GetPath() string {
@@ -6712,7 +6938,7 @@ type LockList struct {
 
 func (x *LockList) Reset() {
 	*x = LockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6724,7 +6950,7 @@ func (x *LockList) String() string {
 func (*LockList) ProtoMessage() {}
 
 func (x *LockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6737,7 +6963,7 @@ func (x *LockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockList.ProtoReflect.Descriptor instead.
 func (*LockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LockList) GetLocks() []*Lock {
@@ -6791,7 +7017,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6803,7 +7029,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6816,7 +7042,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListSessions) GetConsistency() *Consistency {
@@ -6876,7 +7102,7 @@ type SessionSearch struct {
 
 func (x *SessionSearch) Reset() {
 	*x = SessionSearch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6888,7 +7114,7 @@ func (x *SessionSearch) String() string {
 func (*SessionSearch) ProtoMessage() {}
 
 func (x *SessionSearch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6901,7 +7127,7 @@ func (x *SessionSearch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionSearch.ProtoReflect.Descriptor instead.
 func (*SessionSearch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SessionSearch) GetClient() string {
@@ -6952,7 +7178,7 @@ type SessionList struct {
 
 func (x *SessionList) Reset() {
 	*x = SessionList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6964,7 +7190,7 @@ func (x *SessionList) String() string {
 func (*SessionList) ProtoMessage() {}
 
 func (x *SessionList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6977,7 +7203,7 @@ func (x *SessionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionList.ProtoReflect.Descriptor instead.
 func (*SessionList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SessionList) GetSessions() []*SessionInfo {
@@ -7022,7 +7248,7 @@ type ListWaiters struct {
 
 func (x *ListWaiters) Reset() {
 	*x = ListWaiters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7034,7 +7260,7 @@ func (x *ListWaiters) String() string {
 func (*ListWaiters) ProtoMessage() {}
 
 func (x *ListWaiters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7047,7 +7273,7 @@ func (x *ListWaiters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaiters.ProtoReflect.Descriptor instead.
 func (*ListWaiters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListWaiters) GetPrefix() string {
@@ -7096,7 +7322,7 @@ type WaiterList struct {
 
 func (x *WaiterList) Reset() {
 	*x = WaiterList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7108,7 +7334,7 @@ func (x *WaiterList) String() string {
 func (*WaiterList) ProtoMessage() {}
 
 func (x *WaiterList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7121,7 +7347,7 @@ func (x *WaiterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterList.ProtoReflect.Descriptor instead.
 func (*WaiterList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *WaiterList) GetWaiters() []*Waiter {
@@ -7164,7 +7390,7 @@ type SetRules struct {
 
 func (x *SetRules) Reset() {
 	*x = SetRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7176,7 +7402,7 @@ func (x *SetRules) String() string {
 func (*SetRules) ProtoMessage() {}
 
 func (x *SetRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7189,7 +7415,7 @@ func (x *SetRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
 func (*SetRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SetRules) GetHeader() *RequestHeader {
@@ -7260,7 +7486,7 @@ type ListRules struct {
 
 func (x *ListRules) Reset() {
 	*x = ListRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7272,7 +7498,7 @@ func (x *ListRules) String() string {
 func (*ListRules) ProtoMessage() {}
 
 func (x *ListRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7285,7 +7511,7 @@ func (x *ListRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRules.ProtoReflect.Descriptor instead.
 func (*ListRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListRules) GetPath() string {
@@ -7312,7 +7538,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7324,7 +7550,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7337,7 +7563,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RuleList) GetRules() []*Rules {
@@ -7364,7 +7590,7 @@ type ListDeadlocks struct {
 
 func (x *ListDeadlocks) Reset() {
 	*x = ListDeadlocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7376,7 +7602,7 @@ func (x *ListDeadlocks) String() string {
 func (*ListDeadlocks) ProtoMessage() {}
 
 func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7389,7 +7615,7 @@ func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocks.ProtoReflect.Descriptor instead.
 func (*ListDeadlocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ListDeadlocks) GetConsistency() *Consistency {
@@ -7409,7 +7635,7 @@ type DeadlockList struct {
 
 func (x *DeadlockList) Reset() {
 	*x = DeadlockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7421,7 +7647,7 @@ func (x *DeadlockList) String() string {
 func (*DeadlockList) ProtoMessage() {}
 
 func (x *DeadlockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7434,7 +7660,7 @@ func (x *DeadlockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockList.ProtoReflect.Descriptor instead.
 func (*DeadlockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeadlockList) GetDeadlocks() []*Deadlock {
@@ -7465,7 +7691,7 @@ type GetWaitGraph struct {
 
 func (x *GetWaitGraph) Reset() {
 	*x = GetWaitGraph{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7477,7 +7703,7 @@ func (x *GetWaitGraph) String() string {
 func (*GetWaitGraph) ProtoMessage() {}
 
 func (x *GetWaitGraph) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7490,7 +7716,7 @@ func (x *GetWaitGraph) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraph.ProtoReflect.Descriptor instead.
 func (*GetWaitGraph) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GetWaitGraph) GetPrefix() string {
@@ -7534,7 +7760,7 @@ type WaitGraph struct {
 
 func (x *WaitGraph) Reset() {
 	*x = WaitGraph{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7546,7 +7772,7 @@ func (x *WaitGraph) String() string {
 func (*WaitGraph) ProtoMessage() {}
 
 func (x *WaitGraph) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7559,7 +7785,7 @@ func (x *WaitGraph) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitGraph.ProtoReflect.Descriptor instead.
 func (*WaitGraph) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *WaitGraph) GetRoots() []*BlockingLock {
@@ -7628,7 +7854,7 @@ type BlockingLock struct {
 
 func (x *BlockingLock) Reset() {
 	*x = BlockingLock{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7640,7 +7866,7 @@ func (x *BlockingLock) String() string {
 func (*BlockingLock) ProtoMessage() {}
 
 func (x *BlockingLock) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7653,7 +7879,7 @@ func (x *BlockingLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockingLock.ProtoReflect.Descriptor instead.
 func (*BlockingLock) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *BlockingLock) GetPath() string {
@@ -7748,7 +7974,7 @@ type BlockedRequest struct {
 
 func (x *BlockedRequest) Reset() {
 	*x = BlockedRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7760,7 +7986,7 @@ func (x *BlockedRequest) String() string {
 func (*BlockedRequest) ProtoMessage() {}
 
 func (x *BlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7773,7 +7999,7 @@ func (x *BlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedRequest.ProtoReflect.Descriptor instead.
 func (*BlockedRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *BlockedRequest) GetWaiter() *Waiter {
@@ -7819,7 +8045,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7831,7 +8057,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7844,7 +8070,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Explain) GetPath() string {
@@ -7892,7 +8118,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7904,7 +8130,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7917,7 +8143,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Explanation) GetLock() *Lock {
@@ -7981,7 +8207,7 @@ type Description struct {
 
 func (x *Description) Reset() {
 	*x = Description{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7993,7 +8219,7 @@ func (x *Description) String() string {
 func (*Description) ProtoMessage() {}
 
 func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8006,7 +8232,7 @@ func (x *Description) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description.ProtoReflect.Descriptor instead.
 func (*Description) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Description) GetSummary() string {
@@ -8055,7 +8281,7 @@ type Advice struct {
 
 func (x *Advice) Reset() {
 	*x = Advice{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8067,7 +8293,7 @@ func (x *Advice) String() string {
 func (*Advice) ProtoMessage() {}
 
 func (x *Advice) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8080,7 +8306,7 @@ func (x *Advice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advice.ProtoReflect.Descriptor instead.
 func (*Advice) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Advice) GetCommand() string {
@@ -8111,7 +8337,7 @@ type ExplainedWaiter struct {
 
 func (x *ExplainedWaiter) Reset() {
 	*x = ExplainedWaiter{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8123,7 +8349,7 @@ func (x *ExplainedWaiter) String() string {
 func (*ExplainedWaiter) ProtoMessage() {}
 
 func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8136,7 +8362,7 @@ func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedWaiter.ProtoReflect.Descriptor instead.
 func (*ExplainedWaiter) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ExplainedWaiter) GetWaiter() *Waiter {
@@ -8189,7 +8415,7 @@ type Blockers struct {
 
 func (x *Blockers) Reset() {
 	*x = Blockers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8201,7 +8427,7 @@ func (x *Blockers) String() string {
 func (*Blockers) ProtoMessage() {}
 
 func (x *Blockers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8214,7 +8440,7 @@ func (x *Blockers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blockers.ProtoReflect.Descriptor instead.
 func (*Blockers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Blockers) GetPath() string {
@@ -8279,7 +8505,7 @@ type GetACL struct {
 
 func (x *GetACL) Reset() {
 	*x = GetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8291,7 +8517,7 @@ func (x *GetACL) String() string {
 func (*GetACL) ProtoMessage() {}
 
 func (x *GetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8304,7 +8530,7 @@ func (x *GetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACL.ProtoReflect.Descriptor instead.
 func (*GetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GetACL) GetConsistency() *Consistency {
@@ -8345,7 +8571,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8357,7 +8583,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8370,7 +8596,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ACL) GetRules() []*AccessRule {
@@ -8463,7 +8689,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8475,7 +8701,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8488,7 +8714,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Usage) GetPrincipal() string {
@@ -8592,7 +8818,7 @@ type ListLeftovers struct {
 
 func (x *ListLeftovers) Reset() {
 	*x = ListLeftovers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8604,7 +8830,7 @@ func (x *ListLeftovers) String() string {
 func (*ListLeftovers) ProtoMessage() {}
 
 func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8617,7 +8843,7 @@ func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftovers.ProtoReflect.Descriptor instead.
 func (*ListLeftovers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ListLeftovers) GetPrefix() string {
@@ -8666,7 +8892,7 @@ type LeftoverList struct {
 
 func (x *LeftoverList) Reset() {
 	*x = LeftoverList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8678,7 +8904,7 @@ func (x *LeftoverList) String() string {
 func (*LeftoverList) ProtoMessage() {}
 
 func (x *LeftoverList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8691,7 +8917,7 @@ func (x *LeftoverList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftoverList.ProtoReflect.Descriptor instead.
 func (*LeftoverList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *LeftoverList) GetLeftovers() []*Leftover {
@@ -8728,7 +8954,7 @@ type Leftover struct {
 
 func (x *Leftover) Reset() {
 	*x = Leftover{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8740,7 +8966,7 @@ func (x *Leftover) String() string {
 func (*Leftover) ProtoMessage() {}
 
 func (x *Leftover) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8753,7 +8979,7 @@ func (x *Leftover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leftover.ProtoReflect.Descriptor instead.
 func (*Leftover) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Leftover) GetPath() string {
@@ -8798,7 +9024,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8810,7 +9036,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8823,7 +9049,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AccessRule) GetPrincipal() string {
@@ -8869,7 +9095,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8881,7 +9107,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8894,7 +9120,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -8968,7 +9194,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8980,7 +9206,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8993,7 +9219,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RevokedCertificate) GetPrincipal() string {
@@ -9040,7 +9266,7 @@ type Password struct {
 
 func (x *Password) Reset() {
 	*x = Password{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9052,7 +9278,7 @@ func (x *Password) String() string {
 func (*Password) ProtoMessage() {}
 
 func (x *Password) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9065,7 +9291,7 @@ func (x *Password) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Password.ProtoReflect.Descriptor instead.
 func (*Password) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Password) GetId() string {
@@ -9142,7 +9368,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9154,7 +9380,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9167,7 +9393,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -9214,7 +9440,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9226,7 +9452,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9239,7 +9465,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -9268,7 +9494,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9280,7 +9506,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9293,7 +9519,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -9361,7 +9587,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9373,7 +9599,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9386,7 +9612,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -9416,7 +9642,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9428,7 +9654,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9441,7 +9667,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -9512,7 +9738,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9524,7 +9750,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9537,7 +9763,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -9611,7 +9837,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9623,7 +9849,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9636,7 +9862,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -9685,7 +9911,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9697,7 +9923,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9710,7 +9936,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -9759,7 +9985,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9771,7 +9997,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9784,7 +10010,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -9824,7 +10050,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9836,7 +10062,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9849,7 +10075,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -9911,7 +10137,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9923,7 +10149,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9936,7 +10162,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 type Cluster struct {
@@ -9955,7 +10181,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9967,7 +10193,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9980,7 +10206,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Cluster) GetName() string {
@@ -10027,7 +10253,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10039,7 +10265,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10052,7 +10278,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 type Status struct {
@@ -10130,7 +10356,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10142,7 +10368,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10155,7 +10381,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Status) GetNode() string {
@@ -10459,7 +10685,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10471,7 +10697,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10484,7 +10710,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -10520,7 +10746,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10532,7 +10758,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10545,7 +10771,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Distance) GetNode() string {
@@ -10581,7 +10807,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10593,7 +10819,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10606,7 +10832,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -10661,7 +10887,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10673,7 +10899,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10686,7 +10912,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CA) GetId() string {
@@ -10737,7 +10963,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10749,7 +10975,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10762,7 +10988,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -10826,7 +11052,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10838,7 +11064,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10851,7 +11077,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *BackupRequest) GetReport() bool {
@@ -10875,7 +11101,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10887,7 +11113,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10900,7 +11126,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -10972,7 +11198,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10984,7 +11210,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10997,7 +11223,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -11028,7 +11254,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11040,7 +11266,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11053,7 +11279,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -11122,7 +11348,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11134,7 +11360,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11147,7 +11373,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -11166,7 +11392,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11178,7 +11404,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11191,7 +11417,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -11210,7 +11436,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11222,7 +11448,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11235,7 +11461,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -11254,7 +11480,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11266,7 +11492,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11279,7 +11505,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -11298,7 +11524,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11310,7 +11536,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11323,7 +11549,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -11342,7 +11568,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11354,7 +11580,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11367,7 +11593,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -11390,7 +11616,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11402,7 +11628,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11415,7 +11641,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -11472,7 +11698,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11484,7 +11710,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11497,7 +11723,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -11550,7 +11776,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11562,7 +11788,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11575,7 +11801,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -11594,7 +11820,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11606,7 +11832,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11619,7 +11845,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -11638,7 +11864,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11650,7 +11876,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11663,7 +11889,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -11682,7 +11908,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11694,7 +11920,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11707,7 +11933,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -11726,7 +11952,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11738,7 +11964,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11751,7 +11977,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -11770,7 +11996,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11782,7 +12008,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11795,7 +12021,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -11814,7 +12040,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11826,7 +12052,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11839,7 +12065,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -11858,7 +12084,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11870,7 +12096,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11883,7 +12109,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -11902,7 +12128,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11914,7 +12140,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11927,12 +12153,56 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
 	if x != nil {
 		return x.RuleList
+	}
+	return nil
+}
+
+type GetLockResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	LockInfo      *LockInfo              `protobuf:"bytes,21,opt,name=lock_info,json=lockInfo,proto3" json:"lock_info,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetLockResponse) Reset() {
+	*x = GetLockResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetLockResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetLockResponse) ProtoMessage() {}
+
+func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetLockResponse.ProtoReflect.Descriptor instead.
+func (*GetLockResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+}
+
+func (x *GetLockResponse) GetLockInfo() *LockInfo {
+	if x != nil {
+		return x.LockInfo
 	}
 	return nil
 }
@@ -11946,7 +12216,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11958,7 +12228,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11971,7 +12241,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -11990,7 +12260,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12002,7 +12272,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12015,7 +12285,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -12034,7 +12304,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12046,7 +12316,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12059,7 +12329,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -12078,7 +12348,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12090,7 +12360,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12103,7 +12373,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -12122,7 +12392,7 @@ type GetWaitGraphResponse struct {
 
 func (x *GetWaitGraphResponse) Reset() {
 	*x = GetWaitGraphResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12134,7 +12404,7 @@ func (x *GetWaitGraphResponse) String() string {
 func (*GetWaitGraphResponse) ProtoMessage() {}
 
 func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12147,7 +12417,7 @@ func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
@@ -12166,7 +12436,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12178,7 +12448,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12191,7 +12461,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -12210,7 +12480,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12222,7 +12492,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12235,7 +12505,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -12254,7 +12524,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12266,7 +12536,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12279,7 +12549,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -12298,7 +12568,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12310,7 +12580,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12323,7 +12593,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
@@ -12342,7 +12612,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12354,7 +12624,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12367,7 +12637,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -12386,7 +12656,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12398,7 +12668,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12411,7 +12681,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -12430,7 +12700,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12442,7 +12712,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12455,7 +12725,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -12474,7 +12744,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12486,7 +12756,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12499,7 +12769,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -12518,7 +12788,7 @@ type GetRoutesResponse struct {
 
 func (x *GetRoutesResponse) Reset() {
 	*x = GetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12530,7 +12800,7 @@ func (x *GetRoutesResponse) String() string {
 func (*GetRoutesResponse) ProtoMessage() {}
 
 func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12543,7 +12813,7 @@ func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *GetRoutesResponse) GetRoutes() *Routes {
@@ -12562,7 +12832,7 @@ type GetRangeResponse struct {
 
 func (x *GetRangeResponse) Reset() {
 	*x = GetRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12574,7 +12844,7 @@ func (x *GetRangeResponse) String() string {
 func (*GetRangeResponse) ProtoMessage() {}
 
 func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12587,7 +12857,7 @@ func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
 func (*GetRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *GetRangeResponse) GetRangeState() *RangeState {
@@ -12606,7 +12876,7 @@ type InitRoutesResponse struct {
 
 func (x *InitRoutesResponse) Reset() {
 	*x = InitRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12618,7 +12888,7 @@ func (x *InitRoutesResponse) String() string {
 func (*InitRoutesResponse) ProtoMessage() {}
 
 func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12631,7 +12901,7 @@ func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
 func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *InitRoutesResponse) GetDone() *Done {
@@ -12650,7 +12920,7 @@ type SetClustersResponse struct {
 
 func (x *SetClustersResponse) Reset() {
 	*x = SetClustersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12662,7 +12932,7 @@ func (x *SetClustersResponse) String() string {
 func (*SetClustersResponse) ProtoMessage() {}
 
 func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12675,7 +12945,7 @@ func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
 func (*SetClustersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *SetClustersResponse) GetDone() *Done {
@@ -12694,7 +12964,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12706,7 +12976,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12719,7 +12989,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -12738,7 +13008,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12750,7 +13020,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12763,7 +13033,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -12782,7 +13052,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12794,7 +13064,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12807,7 +13077,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -12826,7 +13096,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12838,7 +13108,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12851,7 +13121,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -12870,7 +13140,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12882,7 +13152,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12895,7 +13165,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -12915,7 +13185,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12927,7 +13197,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12940,7 +13210,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -12962,7 +13232,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12974,7 +13244,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12987,7 +13257,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13016,7 +13286,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13028,7 +13298,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13041,7 +13311,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -13078,7 +13348,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13090,7 +13360,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13103,7 +13373,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -13151,7 +13421,7 @@ type RangeState struct {
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13163,7 +13433,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13176,7 +13446,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -13267,7 +13537,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13279,7 +13549,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13292,7 +13562,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -13321,7 +13591,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13333,7 +13603,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13346,7 +13616,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -13383,7 +13653,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13395,7 +13665,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13408,7 +13678,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -13443,7 +13713,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13455,7 +13725,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13468,7 +13738,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -13501,7 +13771,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13513,7 +13783,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13526,7 +13796,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -13574,7 +13844,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13586,7 +13856,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13599,7 +13869,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -13631,7 +13901,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13643,7 +13913,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13656,7 +13926,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -13699,7 +13969,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13711,7 +13981,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13724,7 +13994,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -13758,7 +14028,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13770,7 +14040,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13821,7 +14091,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13833,7 +14103,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13846,7 +14116,7 @@ func (x *Description_Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description_Holder.ProtoReflect.Descriptor instead.
 func (*Description_Holder) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83, 0}
 }
 
 func (x *Description_Holder) GetGrant() *Grant {
@@ -13910,7 +14180,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13922,7 +14192,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13935,7 +14205,7 @@ func (x *Description_Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description_Request.ProtoReflect.Descriptor instead.
 func (*Description_Request) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80, 1}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83, 1}
 }
 
 func (x *Description_Request) GetWaiter() uint64 {
@@ -13972,7 +14242,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13984,7 +14254,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13997,7 +14267,7 @@ func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Node.ProtoReflect.Descriptor instead.
 func (*Cluster_Node) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108, 0}
 }
 
 func (x *Cluster_Node) GetMember() *Member {
@@ -14035,7 +14305,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14047,7 +14317,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14060,7 +14330,7 @@ func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Finding.ProtoReflect.Descriptor instead.
 func (*Cluster_Finding) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105, 1}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108, 1}
 }
 
 func (x *Cluster_Finding) GetCritical() bool {
@@ -14158,7 +14428,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\rR\x04load\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\x9d\x15\n" +
+	"federation\"\xd0\x15\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -14180,7 +14450,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"get_status\x18\x0f \x01(\v2\x16.lockstep.v1.GetStatusH\x00R\tgetStatus\x120\n" +
 	"\aconvert\x18\x10 \x01(\v2\x14.lockstep.v1.ConvertH\x00R\aconvert\x12-\n" +
-	"\x06extend\x18\x11 \x01(\v2\x13.lockstep.v1.ExtendH\x00R\x06extend\x124\n" +
+	"\x06extend\x18\x11 \x01(\v2\x13.lockstep.v1.ExtendH\x00R\x06extend\x121\n" +
+	"\bget_lock\x18\x15 \x01(\v2\x14.lockstep.v1.GetLockH\x00R\agetLock\x124\n" +
 	"\tset_rules\x182 \x01(\v2\x15.lockstep.v1.SetRulesH\x00R\bsetRules\x127\n" +
 	"\n" +
 	"list_rules\x183 \x01(\v2\x16.lockstep.v1.ListRulesH\x00R\tlistRules\x12C\n" +
@@ -14220,7 +14491,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vcopy_values\x18\x89\x01 \x01(\v2\x17.lockstep.v1.CopyValuesH\x00R\n" +
 	"copyValues\x12D\n" +
 	"\x0etransfer_range\x18\x8a\x01 \x01(\v2\x1a.lockstep.v1.TransferRangeH\x00R\rtransferRangeB\x06\n" +
-	"\x04body\"\xae\x0f\n" +
+	"\x04body\"\xe4\x0f\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -14241,7 +14512,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fsession_list\x18\x0f \x01(\v2\x18.lockstep.v1.SessionListH\x00R\vsessionList\x12:\n" +
 	"\vwaiter_list\x18\x10 \x01(\v2\x17.lockstep.v1.WaiterListH\x00R\n" +
 	"waiterList\x12-\n" +
-	"\x06status\x18\x11 \x01(\v2\x13.lockstep.v1.StatusH\x00R\x06status\x12C\n" +
+	"\x06status\x18\x11 \x01(\v2\x13.lockstep.v1.StatusH\x00R\x06status\x124\n" +
+	"\tlock_info\x18\x15 \x01(\v2\x15.lockstep.v1.LockInfoH\x00R\blockInfo\x12C\n" +
 	"\x0esession_events\x18\x12 \x01(\v2\x1a.lockstep.v1.SessionEventsH\x00R\rsessionEvents\x124\n" +
 	"\trule_list\x182 \x01(\v2\x15.lockstep.v1.RuleListH\x00R\bruleList\x12@\n" +
 	"\rdeadlock_list\x183 \x01(\v2\x19.lockstep.v1.DeadlockListH\x00R\fdeadlockList\x12<\n" +
@@ -14366,17 +14638,19 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04host\x18\x0f \x01(\tR\x04host\x12\x1f\n" +
 	"\vclient_kind\x18\x10 \x01(\tR\n" +
 	"clientKindB\r\n" +
-	"\v_if_version\"~\n" +
+	"\v_if_version\"\x98\x01\n" +
 	"\vExtendLease\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x17\n" +
 	"\ahold_ns\x18\x04 \x01(\x03R\x06holdNs\x12\x14\n" +
-	"\x05nonce\x18\x05 \x01(\x06R\x05nonce\"P\n" +
+	"\x05nonce\x18\x05 \x01(\x06R\x05nonce\x12\x18\n" +
+	"\aadopter\x18\x06 \x01(\x04R\aadopter\"j\n" +
 	"\fReleaseLease\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\x04R\x05token\"$\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x18\n" +
+	"\aadopter\x18\x04 \x01(\x04R\aadopter\"$\n" +
 	"\n" +
 	"AwaitLease\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\"\xab\x01\n" +
@@ -14515,16 +14789,19 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04stop\x18\x03 \x01(\v2\x16.lockstep.v1.StopWatchH\x00R\x04stop\x127\n" +
 	"\aconfirm\x18\x04 \x01(\v2\x1b.lockstep.v1.ConfirmWatchesH\x00R\aconfirmB\x06\n" +
 	"\x04body\"\x10\n" +
-	"\x0eConfirmWatches\"\xbf\x01\n" +
+	"\x0eConfirmWatches\"\xa0\x01\n" +
 	"\n" +
 	"StartWatch\x12\x14\n" +
 	"\x05watch\x18\x01 \x01(\x04R\x05watch\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05exact\x18\x03 \x01(\bR\x05exact\x12+\n" +
 	"\x05after\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\x05after\x12!\n" +
-	"\fwith_listing\x18\x05 \x01(\bR\vwithListing\x12\x1d\n" +
+	"\fwith_listing\x18\x05 \x01(\bR\vwithListing\"y\n" +
+	"\bWatchSet\x121\n" +
+	"\awatches\x18\x01 \x03(\v2\x17.lockstep.v1.StartWatchR\awatches\x12\x1d\n" +
 	"\n" +
-	"confirm_ms\x18\x06 \x01(\rR\tconfirmMs\"!\n" +
+	"confirm_ms\x18\x02 \x01(\rR\tconfirmMs\x12\x1b\n" +
+	"\tstream_id\x18\x03 \x01(\tR\bstreamId\"!\n" +
 	"\tStopWatch\x12\x14\n" +
 	"\x05watch\x18\x01 \x01(\x04R\x05watch\"\xf0\x02\n" +
 	"\n" +
@@ -14579,7 +14856,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06routes\x18\a \x01(\v2\x17.lockstep.v1.RouteTableR\x06routes\"F\n" +
 	"\tClockMark\x12\x1e\n" +
 	"\vlog_time_ns\x18\x01 \x01(\x04R\tlogTimeNs\x12\x19\n" +
-	"\bclock_ns\x18\x02 \x01(\x03R\aclockNs\"\xbc\x01\n" +
+	"\bclock_ns\x18\x02 \x01(\x03R\aclockNs\"Y\n" +
+	"\aGetLock\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
+	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\\\n" +
+	"\bLockInfo\x12%\n" +
+	"\x04lock\x18\x01 \x01(\v2\x11.lockstep.v1.LockR\x04lock\x12)\n" +
+	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"\xbc\x01\n" +
 	"\tListLocks\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
@@ -15045,7 +15328,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x10SetRulesResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"G\n" +
 	"\x11ListRulesResponse\x122\n" +
-	"\trule_list\x182 \x01(\v2\x15.lockstep.v1.RuleListR\bruleList\"G\n" +
+	"\trule_list\x182 \x01(\v2\x15.lockstep.v1.RuleListR\bruleList\"E\n" +
+	"\x0fGetLockResponse\x122\n" +
+	"\tlock_info\x18\x15 \x01(\v2\x15.lockstep.v1.LockInfoR\blockInfo\"G\n" +
 	"\x11ListLocksResponse\x122\n" +
 	"\tlock_list\x18\x0e \x01(\v2\x15.lockstep.v1.LockListR\blockList\"O\n" +
 	"\x13ListWaitersResponse\x128\n" +
@@ -15176,7 +15461,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"GetSession\x12\x17.lockstep.v1.GetSession\x1a\x1f.lockstep.v1.GetSessionResponse\x12L\n" +
 	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse\x12C\n" +
-	"\x06Follow\x12\x1a.lockstep.v1.FollowRequest\x1a\x1b.lockstep.v1.FollowResponse0\x012\xa4\n" +
+	"\x06Follow\x12\x1a.lockstep.v1.FollowRequest\x1a\x1b.lockstep.v1.FollowResponse0\x012\xe1\n" +
 	"\n" +
 	"\vLockService\x12=\n" +
 	"\aAcquire\x12\x14.lockstep.v1.Acquire\x1a\x1c.lockstep.v1.AcquireResponse\x12=\n" +
@@ -15189,15 +15474,16 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06Revoke\x12\x13.lockstep.v1.Revoke\x1a\x1b.lockstep.v1.RevokeResponse\x12R\n" +
 	"\x0eRevocationSeen\x12\x1b.lockstep.v1.RevocationSeen\x1a#.lockstep.v1.RevocationSeenResponse\x12@\n" +
 	"\bSetRules\x12\x15.lockstep.v1.SetRules\x1a\x1d.lockstep.v1.SetRulesResponse\x12C\n" +
-	"\tListRules\x12\x16.lockstep.v1.ListRules\x1a\x1e.lockstep.v1.ListRulesResponse\x12C\n" +
+	"\tListRules\x12\x16.lockstep.v1.ListRules\x1a\x1e.lockstep.v1.ListRulesResponse\x12=\n" +
+	"\aGetLock\x12\x14.lockstep.v1.GetLock\x1a\x1c.lockstep.v1.GetLockResponse\x12C\n" +
 	"\tListLocks\x12\x16.lockstep.v1.ListLocks\x1a\x1e.lockstep.v1.ListLocksResponse\x12I\n" +
 	"\vListWaiters\x12\x18.lockstep.v1.ListWaiters\x1a .lockstep.v1.ListWaitersResponse\x12O\n" +
 	"\rListLeftovers\x12\x1a.lockstep.v1.ListLeftovers\x1a\".lockstep.v1.ListLeftoversResponse\x12O\n" +
 	"\rListDeadlocks\x12\x1a.lockstep.v1.ListDeadlocks\x1a\".lockstep.v1.ListDeadlocksResponse\x12L\n" +
 	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
-	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x12;\n" +
-	"\x05Watch\x12\x17.lockstep.v1.StartWatch\x1a\x17.lockstep.v1.WatchFrame0\x012\xdd\b\n" +
+	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x129\n" +
+	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xdd\b\n" +
 	"\x0eClusterService\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
 	"\n" +
@@ -15232,7 +15518,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 174)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 178)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                     // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                // 1: lockstep.v1.Hello.Kind
@@ -15294,152 +15580,156 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*WatchRequest)(nil),           // 57: lockstep.v1.WatchRequest
 	(*ConfirmWatches)(nil),         // 58: lockstep.v1.ConfirmWatches
 	(*StartWatch)(nil),             // 59: lockstep.v1.StartWatch
-	(*StopWatch)(nil),              // 60: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),             // 61: lockstep.v1.WatchFrame
-	(*WatchConfirmed)(nil),         // 62: lockstep.v1.WatchConfirmed
-	(*WatchStarted)(nil),           // 63: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),            // 64: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),             // 65: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),          // 66: lockstep.v1.SessionEvents
-	(*Consistency)(nil),            // 67: lockstep.v1.Consistency
-	(*ReadInfo)(nil),               // 68: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),              // 69: lockstep.v1.ClockMark
-	(*ListLocks)(nil),              // 70: lockstep.v1.ListLocks
-	(*LockSearch)(nil),             // 71: lockstep.v1.LockSearch
-	(*LockList)(nil),               // 72: lockstep.v1.LockList
-	(*ListSessions)(nil),           // 73: lockstep.v1.ListSessions
-	(*SessionSearch)(nil),          // 74: lockstep.v1.SessionSearch
-	(*SessionList)(nil),            // 75: lockstep.v1.SessionList
-	(*ListWaiters)(nil),            // 76: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),             // 77: lockstep.v1.WaiterList
-	(*SetRules)(nil),               // 78: lockstep.v1.SetRules
-	(*ListRules)(nil),              // 79: lockstep.v1.ListRules
-	(*RuleList)(nil),               // 80: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),          // 81: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),           // 82: lockstep.v1.DeadlockList
-	(*GetWaitGraph)(nil),           // 83: lockstep.v1.GetWaitGraph
-	(*WaitGraph)(nil),              // 84: lockstep.v1.WaitGraph
-	(*BlockingLock)(nil),           // 85: lockstep.v1.BlockingLock
-	(*BlockedRequest)(nil),         // 86: lockstep.v1.BlockedRequest
-	(*Explain)(nil),                // 87: lockstep.v1.Explain
-	(*Explanation)(nil),            // 88: lockstep.v1.Explanation
-	(*Description)(nil),            // 89: lockstep.v1.Description
-	(*Advice)(nil),                 // 90: lockstep.v1.Advice
-	(*ExplainedWaiter)(nil),        // 91: lockstep.v1.ExplainedWaiter
-	(*Blockers)(nil),               // 92: lockstep.v1.Blockers
-	(*GetACL)(nil),                 // 93: lockstep.v1.GetACL
-	(*ACL)(nil),                    // 94: lockstep.v1.ACL
-	(*Usage)(nil),                  // 95: lockstep.v1.Usage
-	(*ListLeftovers)(nil),          // 96: lockstep.v1.ListLeftovers
-	(*LeftoverList)(nil),           // 97: lockstep.v1.LeftoverList
-	(*Leftover)(nil),               // 98: lockstep.v1.Leftover
-	(*AccessRule)(nil),             // 99: lockstep.v1.AccessRule
-	(*Quota)(nil),                  // 100: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),     // 101: lockstep.v1.RevokedCertificate
-	(*Password)(nil),               // 102: lockstep.v1.Password
-	(*SetACL)(nil),                 // 103: lockstep.v1.SetACL
-	(*ListMembers)(nil),            // 104: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),           // 105: lockstep.v1.ChangeMember
-	(*MemberList)(nil),             // 106: lockstep.v1.MemberList
-	(*MemberInfo)(nil),             // 107: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),            // 108: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),        // 109: lockstep.v1.HistoryPosition
-	(*History)(nil),                // 110: lockstep.v1.History
-	(*HistorySource)(nil),          // 111: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),             // 112: lockstep.v1.HistoryGap
-	(*GetCluster)(nil),             // 113: lockstep.v1.GetCluster
-	(*Cluster)(nil),                // 114: lockstep.v1.Cluster
-	(*GetStatus)(nil),              // 115: lockstep.v1.GetStatus
-	(*Status)(nil),                 // 116: lockstep.v1.Status
-	(*SplitBrain)(nil),             // 117: lockstep.v1.SplitBrain
-	(*Distance)(nil),               // 118: lockstep.v1.Distance
-	(*Certificates)(nil),           // 119: lockstep.v1.Certificates
-	(*CA)(nil),                     // 120: lockstep.v1.CA
-	(*ScheduledBackups)(nil),       // 121: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),          // 122: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),            // 123: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),          // 124: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),         // 125: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),    // 126: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),    // 127: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),     // 128: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil), // 129: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),     // 130: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),   // 131: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),        // 132: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),        // 133: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),         // 134: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),        // 135: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),         // 136: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),       // 137: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),       // 138: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),         // 139: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil), // 140: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),       // 141: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),      // 142: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),      // 143: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),    // 144: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),  // 145: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),  // 146: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),   // 147: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),        // 148: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),    // 149: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),      // 150: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),     // 151: lockstep.v1.GetClusterResponse
-	(*ListMembersResponse)(nil),    // 152: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),   // 153: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),         // 154: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),         // 155: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),      // 156: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),       // 157: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),     // 158: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),    // 159: lockstep.v1.SetClustersResponse
-	(*SetRoutesResponse)(nil),      // 160: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),         // 161: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),          // 162: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),     // 163: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),  // 164: lockstep.v1.TransferRangeResponse
-	(*GetRoutes)(nil),              // 165: lockstep.v1.GetRoutes
-	(*Routes)(nil),                 // 166: lockstep.v1.Routes
-	(*Draining)(nil),               // 167: lockstep.v1.Draining
-	(*GetRange)(nil),               // 168: lockstep.v1.GetRange
-	(*RangeState)(nil),             // 169: lockstep.v1.RangeState
-	(*InitRoutes)(nil),             // 170: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),            // 171: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),              // 172: lockstep.v1.SetRoutes
-	(*Spread)(nil),                 // 173: lockstep.v1.Spread
-	(*Drain)(nil),                  // 174: lockstep.v1.Drain
-	(*Drained)(nil),                // 175: lockstep.v1.Drained
-	(*CopyValues)(nil),             // 176: lockstep.v1.CopyValues
-	(*TransferRange)(nil),          // 177: lockstep.v1.TransferRange
-	(*OpenSession_Outer)(nil),      // 178: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),     // 179: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),    // 180: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),           // 181: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),        // 182: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                 // 183: lockstep.v1.Member
-	(*Problem)(nil),                // 184: lockstep.v1.Problem
-	(*Rejection)(nil),              // 185: lockstep.v1.Rejection
-	(*Position)(nil),               // 186: lockstep.v1.Position
-	(Mode)(0),                      // 187: lockstep.v1.Mode
-	(*LockRequest)(nil),            // 188: lockstep.v1.LockRequest
-	(*Grant)(nil),                  // 189: lockstep.v1.Grant
-	(KeyAction)(0),                 // 190: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),            // 191: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                 // 192: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),            // 193: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),             // 194: lockstep.v1.RouteTable
-	(*Event)(nil),                  // 195: lockstep.v1.Event
-	(*Lock)(nil),                   // 196: lockstep.v1.Lock
-	(Policy)(0),                    // 197: lockstep.v1.Policy
-	(DeadlockScheme)(0),            // 198: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                  // 199: lockstep.v1.Rules
-	(*Deadlock)(nil),               // 200: lockstep.v1.Deadlock
-	(*LockDelay)(nil),              // 201: lockstep.v1.LockDelay
-	(*Attempts)(nil),               // 202: lockstep.v1.Attempts
-	(*Range)(nil),                  // 203: lockstep.v1.Range
-	(*CopiedValue)(nil),            // 204: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),       // 205: lockstep.v1.FederatedCluster
+	(*WatchSet)(nil),               // 60: lockstep.v1.WatchSet
+	(*StopWatch)(nil),              // 61: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),             // 62: lockstep.v1.WatchFrame
+	(*WatchConfirmed)(nil),         // 63: lockstep.v1.WatchConfirmed
+	(*WatchStarted)(nil),           // 64: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),            // 65: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),             // 66: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),          // 67: lockstep.v1.SessionEvents
+	(*Consistency)(nil),            // 68: lockstep.v1.Consistency
+	(*ReadInfo)(nil),               // 69: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),              // 70: lockstep.v1.ClockMark
+	(*GetLock)(nil),                // 71: lockstep.v1.GetLock
+	(*LockInfo)(nil),               // 72: lockstep.v1.LockInfo
+	(*ListLocks)(nil),              // 73: lockstep.v1.ListLocks
+	(*LockSearch)(nil),             // 74: lockstep.v1.LockSearch
+	(*LockList)(nil),               // 75: lockstep.v1.LockList
+	(*ListSessions)(nil),           // 76: lockstep.v1.ListSessions
+	(*SessionSearch)(nil),          // 77: lockstep.v1.SessionSearch
+	(*SessionList)(nil),            // 78: lockstep.v1.SessionList
+	(*ListWaiters)(nil),            // 79: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),             // 80: lockstep.v1.WaiterList
+	(*SetRules)(nil),               // 81: lockstep.v1.SetRules
+	(*ListRules)(nil),              // 82: lockstep.v1.ListRules
+	(*RuleList)(nil),               // 83: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),          // 84: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),           // 85: lockstep.v1.DeadlockList
+	(*GetWaitGraph)(nil),           // 86: lockstep.v1.GetWaitGraph
+	(*WaitGraph)(nil),              // 87: lockstep.v1.WaitGraph
+	(*BlockingLock)(nil),           // 88: lockstep.v1.BlockingLock
+	(*BlockedRequest)(nil),         // 89: lockstep.v1.BlockedRequest
+	(*Explain)(nil),                // 90: lockstep.v1.Explain
+	(*Explanation)(nil),            // 91: lockstep.v1.Explanation
+	(*Description)(nil),            // 92: lockstep.v1.Description
+	(*Advice)(nil),                 // 93: lockstep.v1.Advice
+	(*ExplainedWaiter)(nil),        // 94: lockstep.v1.ExplainedWaiter
+	(*Blockers)(nil),               // 95: lockstep.v1.Blockers
+	(*GetACL)(nil),                 // 96: lockstep.v1.GetACL
+	(*ACL)(nil),                    // 97: lockstep.v1.ACL
+	(*Usage)(nil),                  // 98: lockstep.v1.Usage
+	(*ListLeftovers)(nil),          // 99: lockstep.v1.ListLeftovers
+	(*LeftoverList)(nil),           // 100: lockstep.v1.LeftoverList
+	(*Leftover)(nil),               // 101: lockstep.v1.Leftover
+	(*AccessRule)(nil),             // 102: lockstep.v1.AccessRule
+	(*Quota)(nil),                  // 103: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),     // 104: lockstep.v1.RevokedCertificate
+	(*Password)(nil),               // 105: lockstep.v1.Password
+	(*SetACL)(nil),                 // 106: lockstep.v1.SetACL
+	(*ListMembers)(nil),            // 107: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),           // 108: lockstep.v1.ChangeMember
+	(*MemberList)(nil),             // 109: lockstep.v1.MemberList
+	(*MemberInfo)(nil),             // 110: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),            // 111: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),        // 112: lockstep.v1.HistoryPosition
+	(*History)(nil),                // 113: lockstep.v1.History
+	(*HistorySource)(nil),          // 114: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),             // 115: lockstep.v1.HistoryGap
+	(*GetCluster)(nil),             // 116: lockstep.v1.GetCluster
+	(*Cluster)(nil),                // 117: lockstep.v1.Cluster
+	(*GetStatus)(nil),              // 118: lockstep.v1.GetStatus
+	(*Status)(nil),                 // 119: lockstep.v1.Status
+	(*SplitBrain)(nil),             // 120: lockstep.v1.SplitBrain
+	(*Distance)(nil),               // 121: lockstep.v1.Distance
+	(*Certificates)(nil),           // 122: lockstep.v1.Certificates
+	(*CA)(nil),                     // 123: lockstep.v1.CA
+	(*ScheduledBackups)(nil),       // 124: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),          // 125: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),            // 126: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),          // 127: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),         // 128: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),    // 129: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),    // 130: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),     // 131: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil), // 132: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),     // 133: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),   // 134: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),        // 135: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),        // 136: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),         // 137: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),        // 138: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),         // 139: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),       // 140: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),       // 141: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),         // 142: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil), // 143: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),       // 144: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),      // 145: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),        // 146: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),      // 147: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),    // 148: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),  // 149: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),  // 150: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),   // 151: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),        // 152: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),    // 153: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),      // 154: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),     // 155: lockstep.v1.GetClusterResponse
+	(*ListMembersResponse)(nil),    // 156: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),   // 157: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),         // 158: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),         // 159: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),      // 160: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),       // 161: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),     // 162: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),    // 163: lockstep.v1.SetClustersResponse
+	(*SetRoutesResponse)(nil),      // 164: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),         // 165: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),          // 166: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),     // 167: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),  // 168: lockstep.v1.TransferRangeResponse
+	(*GetRoutes)(nil),              // 169: lockstep.v1.GetRoutes
+	(*Routes)(nil),                 // 170: lockstep.v1.Routes
+	(*Draining)(nil),               // 171: lockstep.v1.Draining
+	(*GetRange)(nil),               // 172: lockstep.v1.GetRange
+	(*RangeState)(nil),             // 173: lockstep.v1.RangeState
+	(*InitRoutes)(nil),             // 174: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),            // 175: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),              // 176: lockstep.v1.SetRoutes
+	(*Spread)(nil),                 // 177: lockstep.v1.Spread
+	(*Drain)(nil),                  // 178: lockstep.v1.Drain
+	(*Drained)(nil),                // 179: lockstep.v1.Drained
+	(*CopyValues)(nil),             // 180: lockstep.v1.CopyValues
+	(*TransferRange)(nil),          // 181: lockstep.v1.TransferRange
+	(*OpenSession_Outer)(nil),      // 182: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),     // 183: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),    // 184: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),           // 185: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),        // 186: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                 // 187: lockstep.v1.Member
+	(*Problem)(nil),                // 188: lockstep.v1.Problem
+	(*Rejection)(nil),              // 189: lockstep.v1.Rejection
+	(*Position)(nil),               // 190: lockstep.v1.Position
+	(Mode)(0),                      // 191: lockstep.v1.Mode
+	(*LockRequest)(nil),            // 192: lockstep.v1.LockRequest
+	(*Grant)(nil),                  // 193: lockstep.v1.Grant
+	(KeyAction)(0),                 // 194: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),            // 195: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                 // 196: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),            // 197: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),             // 198: lockstep.v1.RouteTable
+	(*Event)(nil),                  // 199: lockstep.v1.Event
+	(*Lock)(nil),                   // 200: lockstep.v1.Lock
+	(Policy)(0),                    // 201: lockstep.v1.Policy
+	(DeadlockScheme)(0),            // 202: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                  // 203: lockstep.v1.Rules
+	(*Deadlock)(nil),               // 204: lockstep.v1.Deadlock
+	(*LockDelay)(nil),              // 205: lockstep.v1.LockDelay
+	(*Attempts)(nil),               // 206: lockstep.v1.Attempts
+	(*Range)(nil),                  // 207: lockstep.v1.Range
+	(*CopiedValue)(nil),            // 208: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),       // 209: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -15447,9 +15737,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	183, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	183, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	184, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	187, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	187, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	188, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -15459,387 +15749,396 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	46,  // 14: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
 	48,  // 15: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
 	51,  // 16: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
-	70,  // 17: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
-	73,  // 18: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
-	76,  // 19: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	115, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	73,  // 17: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
+	76,  // 18: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
+	79,  // 19: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
+	118, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	28,  // 21: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	29,  // 22: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
-	78,  // 23: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
-	79,  // 24: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
-	81,  // 25: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
-	87,  // 26: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
-	83,  // 27: lockstep.v1.ClientFrame.get_wait_graph:type_name -> lockstep.v1.GetWaitGraph
-	41,  // 28: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
-	43,  // 29: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
-	45,  // 30: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
-	53,  // 31: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	104, // 32: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	105, // 33: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	113, // 34: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
-	108, // 35: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	103, // 36: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	93,  // 37: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	96,  // 38: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
-	30,  // 39: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
-	31,  // 40: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
-	32,  // 41: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
-	33,  // 42: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
-	34,  // 43: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
-	38,  // 44: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	165, // 45: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	168, // 46: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	170, // 47: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	171, // 48: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	172, // 49: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	173, // 50: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	174, // 51: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	176, // 52: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	177, // 53: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	184, // 54: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	185, // 55: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
-	18,  // 56: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 57: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 58: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	24,  // 59: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	25,  // 60: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	27,  // 61: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	47,  // 62: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	49,  // 63: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	52,  // 64: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	72,  // 65: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 66: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	77,  // 67: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	116, // 68: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	66,  // 69: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	80,  // 70: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	82,  // 71: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	88,  // 72: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	84,  // 73: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
-	42,  // 74: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 75: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	55,  // 76: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	106, // 77: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	114, // 78: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	110, // 79: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	94,  // 80: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	97,  // 81: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	40,  // 82: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	36,  // 83: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	39,  // 84: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	166, // 85: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	169, // 86: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	175, // 87: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	186, // 88: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	178, // 89: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	186, // 90: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	186, // 91: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	16,  // 92: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	186, // 93: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 94: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	187, // 95: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	188, // 96: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	189, // 97: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	189, // 98: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	186, // 99: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	186, // 100: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 101: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	186, // 102: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 103: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	187, // 104: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 105: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	187, // 106: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	188, // 107: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	35,  // 108: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	190, // 109: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	37,  // 110: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	186, // 111: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	189, // 112: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	189, // 113: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	186, // 114: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 115: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	186, // 116: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 117: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	186, // 118: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 119: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 120: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 121: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	189, // 122: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	189, // 123: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	186, // 124: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	191, // 125: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	50,  // 126: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	192, // 127: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	193, // 128: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	186, // 129: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 130: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	189, // 131: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	189, // 132: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	186, // 133: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	54,  // 134: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	56,  // 135: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 136: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	186, // 137: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	59,  // 138: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	60,  // 139: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	58,  // 140: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	186, // 141: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	63,  // 142: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	72,  // 143: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	64,  // 144: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	65,  // 145: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	62,  // 146: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	184, // 147: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	186, // 148: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	194, // 149: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	195, // 150: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	186, // 151: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 152: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	186, // 153: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	195, // 154: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	186, // 155: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	69,  // 156: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	194, // 157: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
-	67,  // 158: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	71,  // 159: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 160: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	196, // 161: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	68,  // 162: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	191, // 163: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	67,  // 164: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	74,  // 165: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 166: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	191, // 167: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	68,  // 168: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	67,  // 169: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	192, // 170: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	68,  // 171: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 172: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	197, // 173: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	198, // 174: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	67,  // 175: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	199, // 176: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	68,  // 177: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	67,  // 178: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	200, // 179: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	68,  // 180: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	67,  // 181: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	85,  // 182: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	191, // 183: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	68,  // 184: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	189, // 185: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	201, // 186: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	86,  // 187: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	202, // 188: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	192, // 189: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	85,  // 190: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	67,  // 191: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	196, // 192: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	199, // 193: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	91,  // 194: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	191, // 195: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	68,  // 196: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	89,  // 197: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	179, // 198: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	180, // 199: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	90,  // 200: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	192, // 201: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	92,  // 202: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	187, // 203: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	189, // 204: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	201, // 205: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	192, // 206: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
-	67,  // 207: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	99,  // 208: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	100, // 209: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	101, // 210: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	68,  // 211: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	95,  // 212: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	102, // 213: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	67,  // 214: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	98,  // 215: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	98,  // 216: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	68,  // 217: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 218: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 219: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	94,  // 220: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	102, // 221: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 222: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	107, // 223: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	183, // 224: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	109, // 225: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	109, // 226: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	112, // 227: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	111, // 228: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	109, // 229: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	109, // 230: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	181, // 231: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	182, // 232: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	183, // 233: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	183, // 234: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	186, // 235: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	121, // 236: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	119, // 237: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	118, // 238: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	117, // 239: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	120, // 240: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	184, // 241: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 242: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	66,  // 243: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 244: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 245: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 246: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 247: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 248: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 249: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 250: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 251: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 252: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 253: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 254: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 255: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 256: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 257: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 258: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 259: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 260: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 261: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	22,  // 262: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 263: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	72,  // 264: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 265: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 266: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	82,  // 267: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 268: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	88,  // 269: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	110, // 270: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	116, // 271: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	114, // 272: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	106, // 273: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	106, // 274: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	94,  // 275: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 276: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	166, // 277: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	169, // 278: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 279: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 280: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 281: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 282: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	175, // 283: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 284: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 285: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	67,  // 286: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	194, // 287: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	167, // 288: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	203, // 289: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	203, // 290: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	196, // 291: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	204, // 292: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 293: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 294: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	205, // 295: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 296: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	194, // 297: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 298: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 299: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	203, // 300: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	186, // 301: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 302: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	203, // 303: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	204, // 304: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 305: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	189, // 306: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	183, // 307: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	116, // 308: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 309: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 310: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 311: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 312: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 313: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	73,  // 314: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	124, // 315: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 316: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 317: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 318: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 319: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 320: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 321: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 322: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 323: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 324: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	78,  // 325: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 326: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	70,  // 327: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 328: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 329: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	81,  // 330: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 331: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	87,  // 332: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	108, // 333: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	59,  // 334: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	115, // 335: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	113, // 336: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	104, // 337: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	105, // 338: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 339: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	103, // 340: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	165, // 341: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	168, // 342: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	170, // 343: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	171, // 344: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	172, // 345: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	173, // 346: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	174, // 347: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	176, // 348: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	177, // 349: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	122, // 350: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	126, // 351: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	127, // 352: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	128, // 353: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	129, // 354: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	130, // 355: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	131, // 356: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	125, // 357: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	132, // 358: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	133, // 359: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	134, // 360: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	135, // 361: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	136, // 362: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	137, // 363: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	138, // 364: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	139, // 365: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	140, // 366: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	141, // 367: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	142, // 368: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	143, // 369: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	144, // 370: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	145, // 371: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	146, // 372: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	147, // 373: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	148, // 374: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	149, // 375: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	61,  // 376: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	150, // 377: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	151, // 378: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	152, // 379: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	153, // 380: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	154, // 381: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	155, // 382: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	156, // 383: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	157, // 384: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	158, // 385: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	159, // 386: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	160, // 387: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	161, // 388: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	162, // 389: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	163, // 390: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	164, // 391: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	123, // 392: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	351, // [351:393] is the sub-list for method output_type
-	309, // [309:351] is the sub-list for method input_type
-	309, // [309:309] is the sub-list for extension type_name
-	309, // [309:309] is the sub-list for extension extendee
-	0,   // [0:309] is the sub-list for field type_name
+	71,  // 23: lockstep.v1.ClientFrame.get_lock:type_name -> lockstep.v1.GetLock
+	81,  // 24: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
+	82,  // 25: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
+	84,  // 26: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
+	90,  // 27: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
+	86,  // 28: lockstep.v1.ClientFrame.get_wait_graph:type_name -> lockstep.v1.GetWaitGraph
+	41,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
+	43,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
+	45,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
+	53,  // 32: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
+	107, // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	108, // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	116, // 35: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
+	111, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	106, // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	96,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	99,  // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
+	30,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
+	31,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
+	32,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
+	33,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
+	34,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
+	38,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
+	169, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	172, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	174, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	175, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	176, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	177, // 51: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	178, // 52: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	180, // 53: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	181, // 54: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	188, // 55: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	189, // 56: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	18,  // 57: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 58: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 59: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	24,  // 60: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	25,  // 61: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	27,  // 62: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	47,  // 63: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	49,  // 64: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	52,  // 65: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	75,  // 66: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	78,  // 67: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	80,  // 68: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	119, // 69: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	72,  // 70: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
+	67,  // 71: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	83,  // 72: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	85,  // 73: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	91,  // 74: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	87,  // 75: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	42,  // 76: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 77: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	55,  // 78: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	109, // 79: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	117, // 80: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	113, // 81: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	97,  // 82: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	100, // 83: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	40,  // 84: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	36,  // 85: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	39,  // 86: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	170, // 87: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	173, // 88: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	179, // 89: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	190, // 90: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	182, // 91: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	190, // 92: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	190, // 93: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	16,  // 94: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	190, // 95: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 96: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	191, // 97: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	192, // 98: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	193, // 99: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	193, // 100: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	190, // 101: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	190, // 102: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 103: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	190, // 104: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 105: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	191, // 106: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 107: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	191, // 108: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	192, // 109: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	35,  // 110: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	194, // 111: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	37,  // 112: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	190, // 113: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	193, // 114: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	193, // 115: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	190, // 116: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 117: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	190, // 118: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 119: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	190, // 120: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 121: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 122: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 123: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	193, // 124: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	193, // 125: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	190, // 126: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	195, // 127: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	50,  // 128: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	196, // 129: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	197, // 130: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	190, // 131: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 132: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
+	193, // 133: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	193, // 134: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	190, // 135: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	54,  // 136: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	56,  // 137: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 138: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	190, // 139: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	59,  // 140: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	61,  // 141: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	58,  // 142: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	190, // 143: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	59,  // 144: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
+	64,  // 145: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	75,  // 146: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	65,  // 147: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	66,  // 148: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	63,  // 149: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	188, // 150: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	190, // 151: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	198, // 152: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	199, // 153: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	190, // 154: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 155: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	190, // 156: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	199, // 157: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	190, // 158: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	70,  // 159: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	198, // 160: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
+	68,  // 161: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	200, // 162: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	69,  // 163: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
+	68,  // 164: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	74,  // 165: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 166: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	200, // 167: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	69,  // 168: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	195, // 169: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	68,  // 170: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	77,  // 171: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 172: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	195, // 173: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	69,  // 174: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	68,  // 175: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	196, // 176: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	69,  // 177: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 178: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	201, // 179: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	202, // 180: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	68,  // 181: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	203, // 182: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	69,  // 183: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	68,  // 184: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	204, // 185: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	69,  // 186: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	68,  // 187: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	88,  // 188: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	195, // 189: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	69,  // 190: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	193, // 191: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	205, // 192: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	89,  // 193: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	206, // 194: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	196, // 195: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	88,  // 196: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	68,  // 197: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	200, // 198: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	203, // 199: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	94,  // 200: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	195, // 201: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	69,  // 202: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	92,  // 203: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	183, // 204: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	184, // 205: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	93,  // 206: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	196, // 207: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	95,  // 208: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
+	191, // 209: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	193, // 210: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	205, // 211: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	196, // 212: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	68,  // 213: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	102, // 214: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	103, // 215: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	104, // 216: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	69,  // 217: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	98,  // 218: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	105, // 219: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	68,  // 220: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	101, // 221: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	101, // 222: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	69,  // 223: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 224: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 225: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	97,  // 226: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	105, // 227: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 228: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	110, // 229: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	187, // 230: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	112, // 231: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	112, // 232: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	115, // 233: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	114, // 234: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	112, // 235: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	112, // 236: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	185, // 237: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	186, // 238: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	187, // 239: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	187, // 240: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	190, // 241: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	124, // 242: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	122, // 243: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	121, // 244: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	120, // 245: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	123, // 246: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	188, // 247: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 248: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 249: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 250: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 251: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 252: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 253: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 254: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 255: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	78,  // 256: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 257: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 258: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 259: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 260: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 261: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 262: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 263: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 264: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 265: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 266: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 267: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 268: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	83,  // 269: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	72,  // 270: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	75,  // 271: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	80,  // 272: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	100, // 273: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	85,  // 274: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	87,  // 275: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	91,  // 276: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	113, // 277: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	119, // 278: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	117, // 279: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	109, // 280: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	109, // 281: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	97,  // 282: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 283: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	170, // 284: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	173, // 285: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 286: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 287: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 288: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 289: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	179, // 290: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 291: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 292: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	68,  // 293: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	198, // 294: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	171, // 295: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	207, // 296: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	207, // 297: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	200, // 298: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	208, // 299: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 300: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 301: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	209, // 302: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 303: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	198, // 304: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 305: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 306: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	207, // 307: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	190, // 308: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 309: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	207, // 310: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	208, // 311: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 312: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	193, // 313: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	187, // 314: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	119, // 315: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 316: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 317: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 318: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 319: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 320: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	76,  // 321: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	127, // 322: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 323: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 324: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 325: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 326: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 327: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 328: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 329: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 330: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 331: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	81,  // 332: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	82,  // 333: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	71,  // 334: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	73,  // 335: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	79,  // 336: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	99,  // 337: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	84,  // 338: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	86,  // 339: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	90,  // 340: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	111, // 341: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 342: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	118, // 343: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	116, // 344: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	107, // 345: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	108, // 346: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	96,  // 347: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	106, // 348: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	169, // 349: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	172, // 350: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	174, // 351: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	175, // 352: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	176, // 353: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	177, // 354: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	178, // 355: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	180, // 356: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	181, // 357: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	125, // 358: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	129, // 359: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	130, // 360: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	131, // 361: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	132, // 362: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	133, // 363: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	134, // 364: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	128, // 365: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	135, // 366: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	136, // 367: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	137, // 368: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	138, // 369: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	139, // 370: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	140, // 371: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	141, // 372: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	142, // 373: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	143, // 374: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	144, // 375: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	145, // 376: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	146, // 377: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	147, // 378: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	148, // 379: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	149, // 380: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	150, // 381: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	151, // 382: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	152, // 383: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	153, // 384: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 385: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	154, // 386: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	155, // 387: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	156, // 388: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	157, // 389: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	158, // 390: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	159, // 391: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	160, // 392: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	161, // 393: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	162, // 394: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	163, // 395: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	164, // 396: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	165, // 397: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	166, // 398: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	167, // 399: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	168, // 400: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	126, // 401: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	359, // [359:402] is the sub-list for method output_type
+	316, // [316:359] is the sub-list for method input_type
+	316, // [316:316] is the sub-list for extension type_name
+	316, // [316:316] is the sub-list for extension extendee
+	0,   // [0:316] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -15863,6 +16162,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_GetStatus)(nil),
 		(*ClientFrame_Convert)(nil),
 		(*ClientFrame_Extend)(nil),
+		(*ClientFrame_GetLock)(nil),
 		(*ClientFrame_SetRules)(nil),
 		(*ClientFrame_ListRules)(nil),
 		(*ClientFrame_ListDeadlocks)(nil),
@@ -15911,6 +16211,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_SessionList)(nil),
 		(*NodeFrame_WaiterList)(nil),
 		(*NodeFrame_Status)(nil),
+		(*NodeFrame_LockInfo)(nil),
 		(*NodeFrame_SessionEvents)(nil),
 		(*NodeFrame_RuleList)(nil),
 		(*NodeFrame_DeadlockList)(nil),
@@ -15938,7 +16239,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*WatchRequest_Stop)(nil),
 		(*WatchRequest_Confirm)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[52].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[53].OneofWrappers = []any{
 		(*WatchFrame_Started)(nil),
 		(*WatchFrame_Listing)(nil),
 		(*WatchFrame_Events)(nil),
@@ -15946,24 +16247,24 @@ func file_lockstep_v1_client_proto_init() {
 		(*WatchFrame_Confirmed)(nil),
 		(*WatchFrame_Unconfirmed)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[58].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[107].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[114].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[59].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[72].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[110].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[117].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[116].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[119].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Response)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[123].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[126].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[124].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[127].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -15973,7 +16274,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   174,
+			NumMessages:   178,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -58,7 +58,12 @@ type LeaseServiceAcquireRequest struct {
 	Link string `protobuf:"bytes,15,opt,name=link,proto3" json:"link,omitempty"`
 	// The name of the caller's machine, for searches and the audit log. At most 64 bytes. If label is
 	// also empty, the default is the caller's address.
-	Host          string `protobuf:"bytes,16,opt,name=host,proto3" json:"host,omitempty"`
+	Host string `protobuf:"bytes,16,opt,name=host,proto3" json:"host,omitempty"`
+	// Respond with `queued` instead of blocking while the lease waits. Requires a secret or an
+	// Idempotency-Key. Send the same request again until it is granted or rejected: the lease loses its
+	// place after 10 seconds without a retry. wait_ms counts from the first request, and the TTL from
+	// the grant, so poll well within the TTL. Release withdraws the request.
+	Poll          bool `protobuf:"varint,17,opt,name=poll,proto3" json:"poll,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -205,6 +210,13 @@ func (x *LeaseServiceAcquireRequest) GetHost() string {
 	return ""
 }
 
+func (x *LeaseServiceAcquireRequest) GetPoll() bool {
+	if x != nil {
+		return x.Poll
+	}
+	return false
+}
+
 type LeaseServiceAcquireResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Extends and frees the lease.
@@ -221,7 +233,9 @@ type LeaseServiceAcquireResponse struct {
 	// The further locks, by path.
 	And []*LeasedLock `protobuf:"bytes,7,rep,name=and,proto3" json:"and,omitempty"`
 	// The number under which listings show the lease.
-	Lease         uint64 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
+	Lease uint64 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
+	// Only with `poll`: the lease is still waiting and holds nothing. Only secret and lease are set.
+	Queued        bool `protobuf:"varint,9,opt,name=queued,proto3" json:"queued,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -312,6 +326,13 @@ func (x *LeaseServiceAcquireResponse) GetLease() uint64 {
 	return 0
 }
 
+func (x *LeaseServiceAcquireResponse) GetQueued() bool {
+	if x != nil {
+		return x.Queued
+	}
+	return false
+}
+
 type LeasedLock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -372,21 +393,170 @@ func (x *LeasedLock) GetFloor() uint64 {
 	return 0
 }
 
+type LeaseServiceAdoptRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Secret string                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	// As in LeaseServiceExtendRequest. It applies to this request only, and never shortens the lease.
+	TtlMs *uint32 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
+	// At least 16 random bytes of text. Generate it for each adoption, and reuse it for retries.
+	Adopter       string `protobuf:"bytes,5,opt,name=adopter,proto3" json:"adopter,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseServiceAdoptRequest) Reset() {
+	*x = LeaseServiceAdoptRequest{}
+	mi := &file_lockstep_v1_lease_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseServiceAdoptRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseServiceAdoptRequest) ProtoMessage() {}
+
+func (x *LeaseServiceAdoptRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lease_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseServiceAdoptRequest.ProtoReflect.Descriptor instead.
+func (*LeaseServiceAdoptRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *LeaseServiceAdoptRequest) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *LeaseServiceAdoptRequest) GetTtlMs() uint32 {
+	if x != nil && x.TtlMs != nil {
+		return *x.TtlMs
+	}
+	return 0
+}
+
+func (x *LeaseServiceAdoptRequest) GetAdopter() string {
+	if x != nil {
+		return x.Adopter
+	}
+	return ""
+}
+
+// The fields are those of LeaseServiceAcquireResponse.
+type LeaseServiceAdoptResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Floor         *uint64                `protobuf:"varint,4,opt,name=floor,proto3,oneof" json:"floor,omitempty"`
+	ValidForMs    *uint32                `protobuf:"varint,5,opt,name=valid_for_ms,json=validForMs,proto3,oneof" json:"valid_for_ms,omitempty"`
+	And           []*LeasedLock          `protobuf:"bytes,7,rep,name=and,proto3" json:"and,omitempty"`
+	Lease         uint64                 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseServiceAdoptResponse) Reset() {
+	*x = LeaseServiceAdoptResponse{}
+	mi := &file_lockstep_v1_lease_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseServiceAdoptResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseServiceAdoptResponse) ProtoMessage() {}
+
+func (x *LeaseServiceAdoptResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lease_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseServiceAdoptResponse.ProtoReflect.Descriptor instead.
+func (*LeaseServiceAdoptResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LeaseServiceAdoptResponse) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *LeaseServiceAdoptResponse) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *LeaseServiceAdoptResponse) GetFloor() uint64 {
+	if x != nil && x.Floor != nil {
+		return *x.Floor
+	}
+	return 0
+}
+
+func (x *LeaseServiceAdoptResponse) GetValidForMs() uint32 {
+	if x != nil && x.ValidForMs != nil {
+		return *x.ValidForMs
+	}
+	return 0
+}
+
+func (x *LeaseServiceAdoptResponse) GetAnd() []*LeasedLock {
+	if x != nil {
+		return x.And
+	}
+	return nil
+}
+
+func (x *LeaseServiceAdoptResponse) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
 type LeaseServiceExtendRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Secret string                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The lease lasts for at least this many milliseconds from now. The default is the TTL with which it was acquired.
 	TtlMs *uint32 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
 	// Conditions: extend only if the lease holds this lock, and only if it has this token.
-	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	Token         uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	Path  string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	// Required if the lease is adopted. On a lease that is not, setting it has the effect of Adopt.
+	Adopter       string `protobuf:"bytes,5,opt,name=adopter,proto3" json:"adopter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaseServiceExtendRequest) Reset() {
 	*x = LeaseServiceExtendRequest{}
-	mi := &file_lockstep_v1_lease_proto_msgTypes[3]
+	mi := &file_lockstep_v1_lease_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +568,7 @@ func (x *LeaseServiceExtendRequest) String() string {
 func (*LeaseServiceExtendRequest) ProtoMessage() {}
 
 func (x *LeaseServiceExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lease_proto_msgTypes[3]
+	mi := &file_lockstep_v1_lease_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +581,7 @@ func (x *LeaseServiceExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseServiceExtendRequest.ProtoReflect.Descriptor instead.
 func (*LeaseServiceExtendRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{3}
+	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LeaseServiceExtendRequest) GetSecret() string {
@@ -442,6 +612,13 @@ func (x *LeaseServiceExtendRequest) GetToken() uint64 {
 	return 0
 }
 
+func (x *LeaseServiceExtendRequest) GetAdopter() string {
+	if x != nil {
+		return x.Adopter
+	}
+	return ""
+}
+
 // The fields are those of LeaseServiceAcquireResponse.
 type LeaseServiceExtendResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -457,7 +634,7 @@ type LeaseServiceExtendResponse struct {
 
 func (x *LeaseServiceExtendResponse) Reset() {
 	*x = LeaseServiceExtendResponse{}
-	mi := &file_lockstep_v1_lease_proto_msgTypes[4]
+	mi := &file_lockstep_v1_lease_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +646,7 @@ func (x *LeaseServiceExtendResponse) String() string {
 func (*LeaseServiceExtendResponse) ProtoMessage() {}
 
 func (x *LeaseServiceExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lease_proto_msgTypes[4]
+	mi := &file_lockstep_v1_lease_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +659,7 @@ func (x *LeaseServiceExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseServiceExtendResponse.ProtoReflect.Descriptor instead.
 func (*LeaseServiceExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LeaseServiceExtendResponse) GetPath() string {
@@ -531,15 +708,17 @@ type LeaseServiceReleaseRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Secret string                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	// Conditions: release only if the lease holds this lock, and only if it has this token.
-	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	Token         uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	Path  string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	// Required if the lease is adopted, and ignored otherwise.
+	Adopter       string `protobuf:"bytes,5,opt,name=adopter,proto3" json:"adopter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaseServiceReleaseRequest) Reset() {
 	*x = LeaseServiceReleaseRequest{}
-	mi := &file_lockstep_v1_lease_proto_msgTypes[5]
+	mi := &file_lockstep_v1_lease_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -551,7 +730,7 @@ func (x *LeaseServiceReleaseRequest) String() string {
 func (*LeaseServiceReleaseRequest) ProtoMessage() {}
 
 func (x *LeaseServiceReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lease_proto_msgTypes[5]
+	mi := &file_lockstep_v1_lease_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -564,7 +743,7 @@ func (x *LeaseServiceReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseServiceReleaseRequest.ProtoReflect.Descriptor instead.
 func (*LeaseServiceReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LeaseServiceReleaseRequest) GetSecret() string {
@@ -588,6 +767,13 @@ func (x *LeaseServiceReleaseRequest) GetToken() uint64 {
 	return 0
 }
 
+func (x *LeaseServiceReleaseRequest) GetAdopter() string {
+	if x != nil {
+		return x.Adopter
+	}
+	return ""
+}
+
 type LeaseServiceReleaseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -596,7 +782,7 @@ type LeaseServiceReleaseResponse struct {
 
 func (x *LeaseServiceReleaseResponse) Reset() {
 	*x = LeaseServiceReleaseResponse{}
-	mi := &file_lockstep_v1_lease_proto_msgTypes[6]
+	mi := &file_lockstep_v1_lease_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -608,7 +794,7 @@ func (x *LeaseServiceReleaseResponse) String() string {
 func (*LeaseServiceReleaseResponse) ProtoMessage() {}
 
 func (x *LeaseServiceReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lease_proto_msgTypes[6]
+	mi := &file_lockstep_v1_lease_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -621,14 +807,14 @@ func (x *LeaseServiceReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseServiceReleaseResponse.ProtoReflect.Descriptor instead.
 func (*LeaseServiceReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_lease_proto_rawDescGZIP(), []int{8}
 }
 
 var File_lockstep_v1_lease_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\n" +
-	"\x17lockstep/v1/lease.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xea\x03\n" +
+	"\x17lockstep/v1/lease.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xfe\x03\n" +
 	"\x1aLeaseServiceAcquireRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1a\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rH\x00R\x05ttlMs\x88\x01\x01\x12%\n" +
@@ -647,9 +833,10 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\bdelay_ms\x18\r \x01(\rR\adelayMs\x12\x14\n" +
 	"\x05label\x18\x0e \x01(\tR\x05label\x12\x12\n" +
 	"\x04link\x18\x0f \x01(\tR\x04link\x12\x12\n" +
-	"\x04host\x18\x10 \x01(\tR\x04hostB\t\n" +
+	"\x04host\x18\x10 \x01(\tR\x04host\x12\x12\n" +
+	"\x04poll\x18\x11 \x01(\bR\x04pollB\t\n" +
 	"\a_ttl_msB\r\n" +
-	"\v_if_version\"\xad\x02\n" +
+	"\v_if_version\"\xc5\x02\n" +
 	"\x1bLeaseServiceAcquireResponse\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -659,7 +846,8 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"validForMs\x88\x01\x01\x12 \n" +
 	"\twaited_ms\x18\x06 \x01(\rH\x02R\bwaitedMs\x88\x01\x01\x12)\n" +
 	"\x03and\x18\a \x03(\v2\x17.lockstep.v1.LeasedLockR\x03and\x12\x14\n" +
-	"\x05lease\x18\b \x01(\x04R\x05leaseB\b\n" +
+	"\x05lease\x18\b \x01(\x04R\x05lease\x12\x16\n" +
+	"\x06queued\x18\t \x01(\bR\x06queuedB\b\n" +
 	"\x06_floorB\x0f\n" +
 	"\r_valid_for_msB\f\n" +
 	"\n" +
@@ -669,12 +857,28 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x19\n" +
 	"\x05floor\x18\x03 \x01(\x04H\x00R\x05floor\x88\x01\x01B\b\n" +
-	"\x06_floor\"\x84\x01\n" +
+	"\x06_floor\"s\n" +
+	"\x18LeaseServiceAdoptRequest\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x1a\n" +
+	"\x06ttl_ms\x18\x02 \x01(\rH\x00R\x05ttlMs\x88\x01\x01\x12\x18\n" +
+	"\aadopter\x18\x05 \x01(\tR\aadopterB\t\n" +
+	"\a_ttl_ms\"\xe3\x01\n" +
+	"\x19LeaseServiceAdoptResponse\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x19\n" +
+	"\x05floor\x18\x04 \x01(\x04H\x00R\x05floor\x88\x01\x01\x12%\n" +
+	"\fvalid_for_ms\x18\x05 \x01(\rH\x01R\n" +
+	"validForMs\x88\x01\x01\x12)\n" +
+	"\x03and\x18\a \x03(\v2\x17.lockstep.v1.LeasedLockR\x03and\x12\x14\n" +
+	"\x05lease\x18\b \x01(\x04R\x05leaseB\b\n" +
+	"\x06_floorB\x0f\n" +
+	"\r_valid_for_ms\"\x9e\x01\n" +
 	"\x19LeaseServiceExtendRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x1a\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rH\x00R\x05ttlMs\x88\x01\x01\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
-	"\x05token\x18\x04 \x01(\x04R\x05tokenB\t\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x18\n" +
+	"\aadopter\x18\x05 \x01(\tR\aadopterB\t\n" +
 	"\a_ttl_ms\"\xe4\x01\n" +
 	"\x1aLeaseServiceExtendResponse\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -685,14 +889,16 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\x03and\x18\a \x03(\v2\x17.lockstep.v1.LeasedLockR\x03and\x12\x14\n" +
 	"\x05lease\x18\b \x01(\x04R\x05leaseB\b\n" +
 	"\x06_floorB\x0f\n" +
-	"\r_valid_for_ms\"^\n" +
+	"\r_valid_for_ms\"x\n" +
 	"\x1aLeaseServiceReleaseRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
-	"\x05token\x18\x04 \x01(\x04R\x05token\"\x1d\n" +
-	"\x1bLeaseServiceReleaseResponse2\xa5\x02\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x18\n" +
+	"\aadopter\x18\x05 \x01(\tR\aadopter\"\x1d\n" +
+	"\x1bLeaseServiceReleaseResponse2\xfd\x02\n" +
 	"\fLeaseService\x12\\\n" +
-	"\aAcquire\x12'.lockstep.v1.LeaseServiceAcquireRequest\x1a(.lockstep.v1.LeaseServiceAcquireResponse\x12Y\n" +
+	"\aAcquire\x12'.lockstep.v1.LeaseServiceAcquireRequest\x1a(.lockstep.v1.LeaseServiceAcquireResponse\x12V\n" +
+	"\x05Adopt\x12%.lockstep.v1.LeaseServiceAdoptRequest\x1a&.lockstep.v1.LeaseServiceAdoptResponse\x12Y\n" +
 	"\x06Extend\x12&.lockstep.v1.LeaseServiceExtendRequest\x1a'.lockstep.v1.LeaseServiceExtendResponse\x12\\\n" +
 	"\aRelease\x12'.lockstep.v1.LeaseServiceReleaseRequest\x1a(.lockstep.v1.LeaseServiceReleaseResponseB%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
@@ -708,34 +914,39 @@ func file_lockstep_v1_lease_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_lease_proto_rawDescData
 }
 
-var file_lockstep_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_lockstep_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_lockstep_v1_lease_proto_goTypes = []any{
 	(*LeaseServiceAcquireRequest)(nil),  // 0: lockstep.v1.LeaseServiceAcquireRequest
 	(*LeaseServiceAcquireResponse)(nil), // 1: lockstep.v1.LeaseServiceAcquireResponse
 	(*LeasedLock)(nil),                  // 2: lockstep.v1.LeasedLock
-	(*LeaseServiceExtendRequest)(nil),   // 3: lockstep.v1.LeaseServiceExtendRequest
-	(*LeaseServiceExtendResponse)(nil),  // 4: lockstep.v1.LeaseServiceExtendResponse
-	(*LeaseServiceReleaseRequest)(nil),  // 5: lockstep.v1.LeaseServiceReleaseRequest
-	(*LeaseServiceReleaseResponse)(nil), // 6: lockstep.v1.LeaseServiceReleaseResponse
-	(Mode)(0),                           // 7: lockstep.v1.Mode
-	(*LockRequest)(nil),                 // 8: lockstep.v1.LockRequest
+	(*LeaseServiceAdoptRequest)(nil),    // 3: lockstep.v1.LeaseServiceAdoptRequest
+	(*LeaseServiceAdoptResponse)(nil),   // 4: lockstep.v1.LeaseServiceAdoptResponse
+	(*LeaseServiceExtendRequest)(nil),   // 5: lockstep.v1.LeaseServiceExtendRequest
+	(*LeaseServiceExtendResponse)(nil),  // 6: lockstep.v1.LeaseServiceExtendResponse
+	(*LeaseServiceReleaseRequest)(nil),  // 7: lockstep.v1.LeaseServiceReleaseRequest
+	(*LeaseServiceReleaseResponse)(nil), // 8: lockstep.v1.LeaseServiceReleaseResponse
+	(Mode)(0),                           // 9: lockstep.v1.Mode
+	(*LockRequest)(nil),                 // 10: lockstep.v1.LockRequest
 }
 var file_lockstep_v1_lease_proto_depIdxs = []int32{
-	7, // 0: lockstep.v1.LeaseServiceAcquireRequest.mode:type_name -> lockstep.v1.Mode
-	8, // 1: lockstep.v1.LeaseServiceAcquireRequest.and:type_name -> lockstep.v1.LockRequest
-	2, // 2: lockstep.v1.LeaseServiceAcquireResponse.and:type_name -> lockstep.v1.LeasedLock
-	2, // 3: lockstep.v1.LeaseServiceExtendResponse.and:type_name -> lockstep.v1.LeasedLock
-	0, // 4: lockstep.v1.LeaseService.Acquire:input_type -> lockstep.v1.LeaseServiceAcquireRequest
-	3, // 5: lockstep.v1.LeaseService.Extend:input_type -> lockstep.v1.LeaseServiceExtendRequest
-	5, // 6: lockstep.v1.LeaseService.Release:input_type -> lockstep.v1.LeaseServiceReleaseRequest
-	1, // 7: lockstep.v1.LeaseService.Acquire:output_type -> lockstep.v1.LeaseServiceAcquireResponse
-	4, // 8: lockstep.v1.LeaseService.Extend:output_type -> lockstep.v1.LeaseServiceExtendResponse
-	6, // 9: lockstep.v1.LeaseService.Release:output_type -> lockstep.v1.LeaseServiceReleaseResponse
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	9,  // 0: lockstep.v1.LeaseServiceAcquireRequest.mode:type_name -> lockstep.v1.Mode
+	10, // 1: lockstep.v1.LeaseServiceAcquireRequest.and:type_name -> lockstep.v1.LockRequest
+	2,  // 2: lockstep.v1.LeaseServiceAcquireResponse.and:type_name -> lockstep.v1.LeasedLock
+	2,  // 3: lockstep.v1.LeaseServiceAdoptResponse.and:type_name -> lockstep.v1.LeasedLock
+	2,  // 4: lockstep.v1.LeaseServiceExtendResponse.and:type_name -> lockstep.v1.LeasedLock
+	0,  // 5: lockstep.v1.LeaseService.Acquire:input_type -> lockstep.v1.LeaseServiceAcquireRequest
+	3,  // 6: lockstep.v1.LeaseService.Adopt:input_type -> lockstep.v1.LeaseServiceAdoptRequest
+	5,  // 7: lockstep.v1.LeaseService.Extend:input_type -> lockstep.v1.LeaseServiceExtendRequest
+	7,  // 8: lockstep.v1.LeaseService.Release:input_type -> lockstep.v1.LeaseServiceReleaseRequest
+	1,  // 9: lockstep.v1.LeaseService.Acquire:output_type -> lockstep.v1.LeaseServiceAcquireResponse
+	4,  // 10: lockstep.v1.LeaseService.Adopt:output_type -> lockstep.v1.LeaseServiceAdoptResponse
+	6,  // 11: lockstep.v1.LeaseService.Extend:output_type -> lockstep.v1.LeaseServiceExtendResponse
+	8,  // 12: lockstep.v1.LeaseService.Release:output_type -> lockstep.v1.LeaseServiceReleaseResponse
+	9,  // [9:13] is the sub-list for method output_type
+	5,  // [5:9] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_lease_proto_init() }
@@ -749,13 +960,15 @@ func file_lockstep_v1_lease_proto_init() {
 	file_lockstep_v1_lease_proto_msgTypes[2].OneofWrappers = []any{}
 	file_lockstep_v1_lease_proto_msgTypes[3].OneofWrappers = []any{}
 	file_lockstep_v1_lease_proto_msgTypes[4].OneofWrappers = []any{}
+	file_lockstep_v1_lease_proto_msgTypes[5].OneofWrappers = []any{}
+	file_lockstep_v1_lease_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_lease_proto_rawDesc), len(file_lockstep_v1_lease_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

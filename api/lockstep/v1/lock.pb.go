@@ -629,6 +629,8 @@ const (
 	Reason_REASON_SPREAD Reason = 40
 	// This change of the routes is not possible now. The detail says why.
 	Reason_REASON_ROUTES Reason = 41
+	// Another caller has adopted the lease. Only the adopter can extend or release it.
+	Reason_REASON_ADOPTED Reason = 42
 )
 
 // Enum value maps for Reason.
@@ -672,6 +674,7 @@ var (
 		39: "REASON_CROSS_SHARD",
 		40: "REASON_SPREAD",
 		41: "REASON_ROUTES",
+		42: "REASON_ADOPTED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":           0,
@@ -712,6 +715,7 @@ var (
 		"REASON_CROSS_SHARD":           39,
 		"REASON_SPREAD":                40,
 		"REASON_ROUTES":                41,
+		"REASON_ADOPTED":               42,
 	}
 )
 
@@ -3555,7 +3559,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16DEADLOCK_SCHEME_DETECT\x10\x02\x12\x1c\n" +
 	"\x18DEADLOCK_SCHEME_WAIT_DIE\x10\x03\x12\x1e\n" +
 	"\x1aDEADLOCK_SCHEME_WOUND_WAIT\x10\x04\x12\x1b\n" +
-	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\x84\a\n" +
+	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\x98\a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16REASON_SESSION_UNKNOWN\x10\x01\x12\x1a\n" +
@@ -3595,7 +3599,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\rREASON_MOVING\x10&\x12\x16\n" +
 	"\x12REASON_CROSS_SHARD\x10'\x12\x11\n" +
 	"\rREASON_SPREAD\x10(\x12\x11\n" +
-	"\rREASON_ROUTES\x10)*g\n" +
+	"\rREASON_ROUTES\x10)\x12\x12\n" +
+	"\x0eREASON_ADOPTED\x10**g\n" +
 	"\tKeyAction\x12\x1a\n" +
 	"\x16KEY_ACTION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKEY_ACTION_PUT\x10\x01\x12\x13\n" +

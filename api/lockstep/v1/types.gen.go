@@ -541,6 +541,7 @@ func (x *ReleaseLease) encode(e *encoder) {
 	e.data(10, x.Secret)
 	e.text(18, x.Path)
 	e.number(24, uint64(x.Token))
+	e.number(32, uint64(x.Adopter))
 }
 
 func (x *ReleaseLease) decode(d *decoder) {
@@ -552,6 +553,8 @@ func (x *ReleaseLease) decode(d *decoder) {
 			x.Path = d.text()
 		case 24:
 			x.Token = uint64(d.number())
+		case 32:
+			x.Adopter = uint64(d.number())
 		default:
 			d.giveUp()
 		}
@@ -746,6 +749,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "convert"
 	case *ClientFrame_Extend:
 		return "extend"
+	case *ClientFrame_GetLock:
+		return "get_lock"
 	case *ClientFrame_SetRules:
 		return "set_rules"
 	case *ClientFrame_ListRules:

@@ -12,8 +12,8 @@ const (
 	minConfirmInterval     = 250 * time.Millisecond
 )
 
-func confirmInterval(start *lockstepv1.StartWatch) time.Duration {
-	return cmp.Or(time.Duration(start.GetConfirmMs())*time.Millisecond, defaultConfirmInterval)
+func confirmInterval(set *lockstepv1.WatchSet) time.Duration {
+	return cmp.Or(time.Duration(set.GetConfirmMs())*time.Millisecond, defaultConfirmInterval)
 }
 
 // confirmation proves to a watcher that its watches are current. Progress reports cannot, because a node that is cut off is as
@@ -46,6 +46,9 @@ func (p *pump) confirm() error {
 	c := &p.confirmation
 	caughtUp := p.cursor >= c.end || len(p.watches) == 0
 	if c.state == confirmSending && caughtUp {
+		if c.due != nil {
+			p.reportProgress() // a stream that is reopened often never reaches its periodic report
+		}
 		confirmed := &lockstepv1.WatchConfirmed{AclVersion: p.deps.ACLVersion()}
 		p.respondToConfirm(&lockstepv1.WatchFrame{Body: &lockstepv1.WatchFrame_Confirmed{Confirmed: confirmed}})
 	}

@@ -10,6 +10,9 @@ import (
 // reader is too slow.
 var ErrGap = errors.New("watch: the events asked for are no longer kept")
 
+// errReplaced ends a stream after its client has reopened it.
+var errReplaced = errors.New("watch: replaced by a newer stream with the same streamId")
+
 // errBug ends a stream after a bug has kept the node from answering a request on it.
 var errBug = errors.New("watch: internal error")
 

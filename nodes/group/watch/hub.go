@@ -45,6 +45,8 @@ type Hub struct {
 	stats   Stats
 	// watches counts the watches of each principal.
 	watches map[string]int
+	// named holds the streams that have a WatchSet.stream_id.
+	named map[streamKey]*namedStream
 
 	// A stream holds a slot of workers for one slice of work, never while it waits or writes. So few streams compete
 	// with requests for CPUs.
@@ -81,7 +83,7 @@ func New(cfg Config) (*Hub, error) {
 	h := &Hub{
 		cfg: cfg, ring: make([]*[chunkEvents]engine.Event, min(cfg.Events, cfg.Bytes/eventBytes)/chunkEvents+1),
 		watches: make(map[string]int), workers: fairshare.NewFairSemaphore(turns), scratches: make(chan *scratch, turns),
-		limiter: newWorkLimiter(),
+		limiter: newWorkLimiter(), named: make(map[streamKey]*namedStream),
 	}
 	for range turns {
 		h.scratches <- &scratch{events: make([]engine.Event, 0, readEvents)}
@@ -286,12 +288,20 @@ func (h *Hub) Stats() Stats {
 	return stats
 }
 
+// usage is what one stream contributes to the counts of watches. Hub.mu guards watches and released.
+type usage struct {
+	principal string
+	watches   int
+	// released is set when the stream has ended or was replaced. It no longer counts.
+	released bool
+}
+
 // enter counts a new watch of a principal. It returns the reason if there are as many as the quota or the node
 // allows; a quota of 0 is none.
-func (h *Hub) enter(principal string, quota uint32, operator func() bool) (rejected string) {
+func (h *Hub) enter(u *usage, quota uint32, operator func() bool) (rejected string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	own := h.watches[principal]
+	principal, own := u.principal, h.watches[u.principal]
 	switch {
 	case quota > 0 && own >= int(quota):
 		return fmt.Sprintf("%q has %d watches at this node, as many as its quota allows: stop one, or ask an operator for a larger quota",
@@ -301,19 +311,38 @@ func (h *Hub) enter(principal string, quota uint32, operator func() bool) (rejec
 			"stop some, watch a common prefix, or use another node",
 			principal, own, maxWatches)
 	}
-	h.watches[principal]++
-	h.stats.Watches++
+	h.addLocked(u, 1)
 	return ""
 }
 
-// leave counts watches that have ended.
-func (h *Hub) leave(principal string, watches int) {
+// leave counts a watch that has ended.
+func (h *Hub) leave(u *usage) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.stats.Watches -= watches
-	h.watches[principal] -= watches
-	if h.watches[principal] == 0 {
-		delete(h.watches, principal)
+	h.addLocked(u, -1)
+}
+
+// release stops counting a stream's watches. It is idempotent.
+func (h *Hub) release(u *usage) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.releaseLocked(u)
+}
+
+func (h *Hub) releaseLocked(u *usage) {
+	h.addLocked(u, -u.watches)
+	u.released = true
+}
+
+func (h *Hub) addLocked(u *usage, watches int) {
+	if u.released {
+		return
+	}
+	u.watches += watches
+	h.stats.Watches += watches
+	h.watches[u.principal] += watches
+	if h.watches[u.principal] == 0 {
+		delete(h.watches, u.principal)
 	}
 }
 

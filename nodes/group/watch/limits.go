@@ -21,6 +21,10 @@ const (
 	// commands is how many start and stop requests of one stream may be queued. When the queue is
 	// full, the node stops reading from the stream.
 	commands = 16
+	// startsPerSlice is how many watches of a WatchSet start in one slice of work.
+	startsPerSlice = 64
+	// maxStreamID is the maximum length of WatchSet.stream_id in bytes.
+	maxStreamID = 64
 	// listingBytes is the size at which a frame of a listing ends.
 	listingBytes = 256 << 10
 	// recordHolders is the maximum number of holders in one record of a listing.

@@ -95,7 +95,7 @@ func (p *pump) read(frames *transport.FrameReader, orders chan<- *lockstepv1.Wat
 	}
 }
 
-// pump sends events to the watches of one stream. Only its own goroutine uses it, except for stopping.
+// pump sends events to the watches of one stream. Only its own goroutine uses it, except for stopping and usage.
 //
 // All watches of a stream share one place in the history, so that each event is examined once,
 // however many watches exist. A watch that starts further back first catches up to that place. The
@@ -108,7 +108,10 @@ type pump struct {
 	// stopping is the watch that the client has stopped last, or 0. That request may still be queued.
 	stopping atomic.Uint64
 
+	// initial holds the watches that start before any event is sent.
+	initial []*lockstepv1.StartWatch
 	watches map[uint64]*watch
+	usage   usage
 	// under and at map paths to the watches that cover them: under for prefix watches, at for exact
 	// ones.
 	under, at map[string][]*watch
@@ -165,19 +168,20 @@ type watch struct {
 
 func newPump(h *Hub, deps Deps, dst Stream) *pump {
 	return &pump{
-		hub: h, deps: deps, dst: dst, watches: make(map[uint64]*watch),
+		hub: h, deps: deps, dst: dst, watches: make(map[uint64]*watch), usage: usage{principal: deps.Principal},
 		under: make(map[string][]*watch), at: make(map[string][]*watch), load: h.limiter.enter(deps.Principal),
 	}
 }
 
 func (p *pump) run(ctx context.Context, orders <-chan *lockstepv1.WatchRequest) {
-	defer func() { p.hub.leave(p.deps.Principal, len(p.watches)) }()
+	defer p.hub.release(&p.usage)
 	progress := p.deps.Clock.NewTicker(p.hub.cfg.Progress)
 	defer progress.Stop()
 	defer p.hub.limiter.leave(p.load)
 	p.closed = ctx.Done()
 	p.beginSlice()
 	defer p.endSlice()
+	p.startInitial()
 	for p.advance() == nil && p.confirm() == nil {
 		p.next(orders, progress.Chan())
 		if p.finished {
@@ -189,6 +193,20 @@ func (p *pump) run(ctx context.Context, orders <-chan *lockstepv1.WatchRequest) 
 		}
 	}
 	p.dst.Reset()
+}
+
+// startInitial starts the watches of a WatchSet. The stream's place in the history does not move meanwhile, so
+// watches that resume from the same position read their missed events together.
+func (p *pump) startInitial() {
+	for batch := range slices.Chunk(p.initial, startsPerSlice) {
+		for _, start := range batch {
+			if p.broken != nil {
+				return
+			}
+			p.handleRequest(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}})
+		}
+		p.broken = p.flush()
+	}
 }
 
 // next waits until there is something to do, and does it unless that is to advance.

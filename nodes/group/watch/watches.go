@@ -47,12 +47,17 @@ func (p *pump) start(request *lockstepv1.StartWatch) {
 		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_FORBIDDEN, p.forbids(request.GetPrefix()))
 		return
 	}
-	if rejected := p.hub.enter(p.deps.Principal, p.acl.QuotaOf(p.deps.Principal).Watches, p.deps.Operator); rejected != "" {
+	if len(p.watches) >= p.hub.cfg.Watches {
+		full := fmt.Sprintf("this stream has %d watches, which is the limit: stop one, or watch a common prefix", len(p.watches))
+		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, full)
+		return
+	}
+	if rejected := p.hub.enter(&p.usage, p.acl.QuotaOf(p.deps.Principal).Watches, p.deps.Operator); rejected != "" {
 		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, rejected)
 		return
 	}
 	if !p.begin(request) {
-		p.hub.leave(p.deps.Principal, 1)
+		p.hub.leave(&p.usage)
 	}
 }
 
@@ -106,12 +111,8 @@ func (p *pump) check(request *lockstepv1.StartWatch) string {
 		return "watch 0: number the watches of a stream from 1"
 	case twice:
 		return fmt.Sprintf("watch %d is already running on this stream", request.GetWatch())
-	case len(p.watches) >= p.hub.cfg.Watches:
-		return fmt.Sprintf("this stream has %d watches, which is the limit: stop one, or watch a common prefix", len(p.watches))
 	case request.GetWithListing() && request.GetAfter() != nil:
 		return "a listing shows the state as it is now: ask for it, or for the events after a position"
-	case confirmInterval(request) < minConfirmInterval:
-		return fmt.Sprintf("confirmMs is %d: want 0, or at least %d", request.GetConfirmMs(), minConfirmInterval.Milliseconds())
 	case request.GetPrefix() == lockpath.Root && !request.GetExact():
 		return ""
 	}
@@ -369,7 +370,7 @@ func (p *pump) end(id uint64, reason lockstepv1.WatchEnded_Reason, detail string
 func (p *pump) remove(id uint64) {
 	if w := p.watches[id]; w != nil {
 		delete(p.watches, id)
-		p.hub.leave(p.deps.Principal, 1)
+		p.hub.leave(&p.usage)
 		p.marks = nil
 		index := p.index(w)
 		rest := slices.DeleteFunc(index[w.prefix], func(other *watch) bool { return other == w })
