@@ -80,6 +80,13 @@ func (b internalAPI) Acquire(ctx context.Context, path string, opts ...LockOptio
 	return acquireAtOwner(ctx, b.target, path, opts)
 }
 
+// EndOnJeopardy makes a grant of an explicit session treat jeopardy as a loss, as the default session does.
+func (internalAPI) EndOnJeopardy(g *Grant) {
+	g.session.mu.Lock()
+	defer g.session.mu.Unlock()
+	g.held.endsOnJeopardy = true
+}
+
 func (b internalAPI) ClearValue(ctx context.Context, path string) (err error) {
 	if b.session != nil {
 		_, err = b.session.SetValue(ctx, path, nil)

@@ -76,8 +76,9 @@ func (c *Client) awaitFirst(ctx context.Context) error {
 	}
 }
 
-// Close ends the validity of all grants and closes the connections. It ends the session of Acquire
-// and Do, which frees its locks. Other sessions expire after their TTL unless they were ended
+// Close ends the validity of all grants and closes the connections. Grants of Acquire and Do are
+// lost at once, but their locks stay held until they are released or the stop margin has passed, 4 s
+// by default. Close waits for that. Explicit sessions expire after their TTL unless they were ended
 // before. Close always returns nil.
 func (c *Client) Close() error {
 	c.router.close()

@@ -43,6 +43,9 @@ type Config struct {
 	// Connections is the number of connections that the sessions are spread over, 1 to
 	// MaxConnections.
 	Connections int
+	// TTL is the TTL of the default session, and of explicit sessions without WithTTL: 3 s to 24 h.
+	// 0 means 10 s.
+	TTL time.Duration
 	// DialTimeout bounds one attempt to connect. It must be positive.
 	DialTimeout time.Duration
 	// RequestTimeout is how long a request may stay unanswered before its caller gets
@@ -114,6 +117,9 @@ func (c Config) Validate() error {
 	if c.Connections < 1 || c.Connections > MaxConnections {
 		reject("Connections is %d: want 1 to %d", c.Connections, MaxConnections)
 	}
+	if c.TTL < 0 {
+		reject("TTL must not be negative, got %v", c.TTL)
+	}
 	if c.DialTimeout <= 0 {
 		reject("DialTimeout must be positive, got %v", c.DialTimeout)
 	}
@@ -156,6 +162,10 @@ type Deps struct {
 	// Observer, if not nil, sees the traffic between the client and the nodes. Only tests of this
 	// module have observers.
 	Observer clienthooks.Observer
+
+	// droppedLog receives warnings about dropped grants. Only Open sets it, because the timing of
+	// garbage collection is not deterministic.
+	droppedLog *slog.Logger
 }
 
 func (d Deps) validate() error {

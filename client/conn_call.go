@@ -242,13 +242,6 @@ func (l *link) again(c *call, p *lockstepv1.Problem, why error, uncertain bool) 
 	l.wakeAtLocked(c.notBefore)
 }
 
-// renew resets a call that was answered, so that it can be sent as a new one.
-func (l *link) renew(c *call) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	c.callState = callState{}
-}
-
 // settle marks the call as settled. It returns false if it already was.
 func (l *link) settle(c *call) bool {
 	l.mu.Lock()

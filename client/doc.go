@@ -14,7 +14,7 @@
 //  1. [Open] connects to a cluster. Without options it uses the machine's configuration file, or else the cluster that
 //     `lockstepd dev` keeps in ./data. One [Client] serves all goroutines of a program.
 //  2. [Client.Do] runs a function under a lock. [Client.Acquire] returns a [Grant] that you release yourself.
-//     [WithWait] limits the wait, and [WithMode] shares the lock.
+//     [WithWait] limits the wait, [WithMode] shares the lock, and [Within] nests one call in another.
 //  3. A lock can be lost, for example in a network outage. Stop working when the function's context, or [Grant.Context], ends.
 //  4. Only the protected resource can reject the late write of a paused process. Send [Grant.Token] and [Grant.Floor]
 //     with each write, and check them with package [lockstep/client/fence].
@@ -42,10 +42,13 @@
 // [Grant.Held] and [Grant.HeldUntil] report the validity at the moment of the call. [Grant.Context]
 // ends when the validity ends.
 //
-// When the validity of a session ends, the session is in JEOPARDY. The client must not act, but it
-// keeps its locks during the grace period, and the next acknowledged heartbeat makes them valid
-// again. A context that has ended stays ended: call [Grant.Context] for a new one once the session
-// is ALIVE again.
+// A loss is final. The client releases a lost lock when its work has stopped (the function of Do has
+// returned, or Release was called), or else after the stop margin, 2/5 of the TTL. Revocation and
+// [Client.Close] follow the same rule.
+//
+// An explicit session whose validity lapses is in JEOPARDY instead. Its grants' contexts end with
+// [ReasonJeopardy], but it keeps its locks, and the next acknowledged heartbeat makes them valid
+// again. Call [Grant.Context] for a new context once the session is ALIVE again.
 //
 // # Errors
 //

@@ -19,7 +19,7 @@ var (
 	// ErrTimeout means that the wait ended before the lock was granted. The request changed nothing.
 	ErrTimeout = errors.New("lockstep: the wait for the lock ended without a grant")
 	// ErrLost means that the grant has ended, or that this client can no longer be sure of it. Stop
-	// writing, and acquire the lock again. It is the cause of a grant's context when the validity ends.
+	// writing, and acquire the lock again. The grant never becomes valid again.
 	ErrLost = errors.New("lockstep: the lock is lost")
 	// ErrSessionExpired means that the session is over, and all its locks with it. Open a new one.
 	ErrSessionExpired = errors.New("lockstep: the session has ended")
@@ -88,7 +88,7 @@ const (
 	// ReasonNewEpoch: the cluster has begun a new epoch, which ends all sessions of the old one.
 	ReasonNewEpoch Reason = "the cluster has begun a new epoch"
 	// ReasonClosed: the application has closed the client or ended the session. It comes with
-	// ErrUnavailable if the call needs no session.
+	// ErrUnavailable if the call needs no session, and with ErrLost for a grant that was still held.
 	ReasonClosed Reason = "closed"
 )
 
@@ -101,6 +101,9 @@ const (
 	// requests for locks with WithWait, and to requests for locks, new sessions and linearizable reads whose context has a deadline.
 	// It ends when a probe in the background succeeds. Nothing that keeps, writes under or frees a lock fails in this way.
 	ReasonCircuitOpen Reason = "the service is down, and the circuit breaker is open"
+	// ReasonJeopardy: a grant of an explicit session is not valid, but may recover. Pause the work,
+	// and call Grant.Context again once the session is alive. The session keeps the lock meanwhile.
+	ReasonJeopardy Reason = "the lock is in jeopardy"
 	// ReasonTooStale: the node cannot show that its state is as fresh as ReadStale requires.
 	ReasonTooStale Reason = "the node's state is too stale"
 	// ReasonMoving: the path is moving to another cluster of the federation, or no cluster serves it until an operator
@@ -126,6 +129,8 @@ const (
 	// ReasonAlreadyWaiting: the owner already waits for a lock. To wait for several locks, use
 	// different owners, or Session.Locks.
 	ReasonAlreadyWaiting Reason = "the owner is already waiting"
+	// ReasonSecondChild: another request is already nested in the grant that was passed to Within.
+	ReasonSecondChild Reason = "the outer grant already has a child"
 	// ReasonOrder: the namespace requires locks to be acquired in the order of their paths, and the
 	// owner holds a lock that comes after this one.
 	ReasonOrder Reason = "the locks of this namespace must be acquired in order"

@@ -133,8 +133,8 @@ func (r *LeaseRequest) check(o *lockOptions) error {
 	}
 	switch {
 	case wrong != "":
-	case o.hold != 0 || o.owner != 0 || o.persistent || o.yield.do != nil:
-		wrong = "WithHold, WithOwner, WithPersistence and WithYield need a session: a lease has a TTL and a secret instead"
+	case o.hold != 0 || o.owner != 0 || o.persistent || o.yield.do != nil || o.within != nil:
+		wrong = "Within, WithHold, WithOwner, WithPersistence and WithYield need a session: a lease has a TTL and a secret instead"
 	case len(r.Value) > MaxValue:
 		wrong = fmt.Sprintf("the value has %d bytes, at most %d are allowed", len(r.Value), MaxValue)
 	default:

@@ -1,29 +1,33 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 )
 
 // Lock is a handle on one lock. It is safe for concurrent use, and its users exclude each other: like
-// a sync.Mutex, it is not reentrant unless WithOwner says so.
+// a sync.Mutex, it is not reentrant. See [Within] for nested calls.
 type Lock struct {
 	session *Session
 	path    string
 	options lockOptions
-	// ownerSlot has the owner of the handle's requests.
-	ownerSlot *ownerSlot
+	owner   OwnerID
 }
 
 // Lock returns a handle on the lock at path, such as "/orders/eu/42". It does not contact the
 // service; Acquire reports an invalid path or option.
 func (s *Session) Lock(path string, opts ...LockOption) *Lock {
 	l := &Lock{session: s, path: path, options: lockOptionsOf(opts)}
-	l.ownerSlot = s.newOwnerSlot(&l.options)
+	l.owner = l.options.owner
+	if l.owner == 0 {
+		l.owner = s.cluster.newOwner()
+	} else if uint64(l.owner) > s.cluster.lastOwner.Load() {
+		l.options.wrong = fmt.Sprintf("the owner is %d: choose a number from 1 to %d, or one that this client has assigned",
+			l.owner, firstAutomaticOwner-1)
+	}
 	return l
 }
 
@@ -33,9 +37,8 @@ func (l *Lock) Path() string { return l.path }
 // Session returns the session that the handle belongs to.
 func (l *Lock) Session() *Session { return l.session }
 
-// Owner returns the owner of the handle's next request, unless another request or grant of the handle
-// uses it at that time. Pass it to WithOwner for a second handle that shares the grants of this one.
-func (l *Lock) Owner() OwnerID { return l.ownerSlot.owner }
+// Owner returns the owner of the handle's next request, unless that is nested or the owner is in use.
+func (l *Lock) Owner() OwnerID { return l.owner }
 
 // Acquire waits in the lock's queue until the lock is granted and the grant is valid. It keeps its place through
 // reconnects and changes of leader. Only ctx and [WithWait] limit the time in the queue. If ctx ends first, the client
@@ -55,29 +58,49 @@ func (l *Lock) Owner() OwnerID { return l.ownerSlot.owner }
 //   - [ErrInvalid]: the path or an option is invalid. See also [ReasonConversion], [ReasonAlreadyWaiting],
 //     [ReasonPermits] and [ReasonOrder], and in a federation [ReasonMoved] and [ReasonCrossShard].
 func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) {
-	options := l.options.forRequest(opts)
-	var grant *Grant
-	err := l.session.route(ctx, routed{op: "acquire", path: l.path, wait: options.wait}, func(wait time.Duration) (err error) {
-		grant, err = l.acquire(ctx, options.waiting(wait))
-		return err
-	})
-	return grant, err
+	grants, err := l.session.acquire(ctx, l.options.forRequest(opts), l)
+	if err != nil {
+		return nil, err
+	}
+	return grants[0], nil
 }
 
-// acquire makes one request.
-func (l *Lock) acquire(ctx context.Context, options lockOptions) (*Grant, error) {
-	if err := l.check(ctx, &options); err != nil {
+// acquire acquires locks together, and retries while their paths are moving.
+func (s *Session) acquire(ctx context.Context, options lockOptions, locks ...*Lock) (grants []*Grant, err error) {
+	call, err := beginCall(s.cluster, &s.order, &options, pathsOf(locks)...)
+	if err != nil {
 		return nil, err
 	}
-	owner := l.ownerSlot.take(l.session)
-	a := newAcquire(&options, owner, l)
-	if err := a.run(ctx); err != nil {
-		l.ownerSlot.settle(owner, nil, err)
+	err = s.route(ctx, routed{op: "acquire", path: locks[0].path, wait: options.wait}, func(wait time.Duration) (err error) {
+		if err := call.turn.await(ctx, s.cluster, wait); err != nil {
+			return err
+		}
+		grants, err = s.acquireOnce(ctx, call, options.waiting(wait), locks...)
+		return err
+	})
+	call.finish(grants)
+	return grants, err
+}
+
+// acquireOnce makes one request.
+func (s *Session) acquireOnce(ctx context.Context, call *lockCall, options lockOptions, locks ...*Lock) ([]*Grant, error) {
+	if outer := call.outerIn(s.cluster); outer != nil && outer.session != s {
+		return nil, &Error{Op: "acquire", Path: locks[0].path, Err: ErrInvalid, Detail: "the outer grant belongs to another session"}
+	}
+	for _, l := range locks {
+		if err := l.check(ctx, call, &options); err != nil {
+			return nil, err
+		}
+	}
+	a := newAcquire(&options, call, locks[0], locks[1:]...)
+	if err := traceAcquire(ctx, locks[0].path, func(ctx context.Context) error { return a.run(ctx, &options) }); err != nil {
 		return nil, err
 	}
-	grant := a.parts[0].grant
-	l.ownerSlot.settle(owner, grant, nil)
-	return grant, nil
+	grants := make([]*Grant, len(a.parts))
+	for i := range a.parts {
+		grants[i] = a.parts[i].grant
+	}
+	return grants, nil
 }
 
 // TryAcquire acquires the lock if it is available at once. Otherwise it returns ErrHeld.
@@ -87,7 +110,7 @@ func (l *Lock) TryAcquire(ctx context.Context) (*Grant, error) {
 
 // check rejects requests that would not fit into a frame, are obviously wrong or would wait for their own caller.
 // The service checks the rest.
-func (l *Lock) check(ctx context.Context, o *lockOptions) error {
+func (l *Lock) check(ctx context.Context, call *lockCall, o *lockOptions) error {
 	detail := o.wrong
 	if detail == "" {
 		detail = checkString("the path", l.path)
@@ -106,7 +129,10 @@ func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 	if detail != "" {
 		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: detail}
 	}
-	if err := l.rejectNested(ctx, o); err != nil {
+	if err := l.rejectNested(ctx, call, o); err != nil {
+		return err
+	}
+	if err := l.rejectAcross(ctx, call, o); err != nil {
 		return err
 	}
 	if err := l.session.link.breaker.reject(ctx, "acquire", l.path, o.wait); err != nil && l.session.accepts() {
@@ -116,13 +142,30 @@ func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 }
 
 // Grant is one acquisition of a lock. It is safe for concurrent use.
-type Grant struct {
+type Grant struct{ *acquisition }
+
+// acquisition is the state behind a Grant. It is separate so that a dropped Grant can be detected.
+type acquisition struct {
 	session *Session
 	lock    *Lock
 	held    *held
+	call    *lockCall
+	// scoped is set if Do releases the grant.
+	scoped bool
 
 	// Guarded by Session.mu.
+
 	release *release
+	// detached is set once the grant is released, or its stop margin has passed. lost is its loss at that time, if any.
+	detached bool
+	lost     error
+}
+
+// info returns the grant's current terms without checking its validity.
+func (g *Grant) info() GrantInfo {
+	g.session.mu.Lock()
+	defer g.session.mu.Unlock()
+	return g.held.info
 }
 
 // Path returns the lock's path.
@@ -130,15 +173,15 @@ func (g *Grant) Path() string { return g.held.path }
 
 // Mode returns the mode in which the lock is held. A conversion changes mode, token and floor;
 // State returns all three as of one moment.
-func (g *Grant) Mode() Mode { return g.State().Mode }
+func (g *Grant) Mode() Mode { return g.info().Mode }
 
 // Token returns the grant's fencing token. Every new grant of a lock has a higher token, and a
 // conversion changes it. Pass the token with every write to the resource that the lock protects.
-func (g *Grant) Token() Token { return g.State().Token }
+func (g *Grant) Token() Token { return g.info().Token }
 
 // Floor returns a number below this grant's token, and at least as high as the token of every earlier
 // grant that this one excludes. The resource may reject every write whose token is not above the floor.
-func (g *Grant) Floor() Token { return g.State().Floor }
+func (g *Grant) Floor() Token { return g.info().Floor }
 
 // GrantState is the state of a grant at one moment.
 type GrantState struct {
@@ -160,7 +203,9 @@ func (g *Grant) State() GrantState {
 	st := GrantState{Mode: info.Mode, Token: info.Token, Floor: info.Floor, Permits: info.Permits}
 	if g.release == nil {
 		now := s.cluster.now()
-		st.HeldUntil = until(now, g.held.remainingLocked(now))
+		if g.held.checkLocked(now) == nil {
+			st.HeldUntil = until(now, g.held.remainingLocked(now))
+		}
 		if _, watched := s.grants.watched[g.held]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.alarmAt) {
 			s.armLocked(now) // a suspension has made the alarm late, and the context must not outlive this answer
 		}
@@ -184,7 +229,10 @@ func (g *Grant) Held() bool { return !g.HeldUntil().IsZero() }
 func (g *Grant) HeldUntil() time.Time { return g.State().HeldUntil }
 
 // Context returns a context that ends when the grant is no longer valid. Its cause is an *Error
-// with ErrLost (and ReasonRevoked if the lock was revoked), or ReasonReleased.
+// with ErrLost (and ReasonRevoked if the lock was revoked), or ReasonReleased. A loss is final. Stop
+// working and call Release; otherwise the client releases the lock after the stop margin ([Session.Grace]).
+//
+// In an explicit session, the cause may instead be [ReasonJeopardy], and the grant may recover.
 //
 // The context may end late by a scheduling delay, and by up to 250 ms after the machine was suspended, because timers stop meanwhile.
 // Where that matters, call Held just before acting, and let the resource check Token and Floor. A context that has ended stays ended;
@@ -195,7 +243,7 @@ func (g *Grant) Context() context.Context {
 	defer s.mu.Unlock()
 	if g.release != nil {
 		ctx, cancel := context.WithCancelCause(context.Background())
-		cancel(errReleased)
+		cancel(cmp.Or[error](g.lost, errReleased))
 		return ctx
 	}
 	return g.held.contextLocked(s.cluster.now())
@@ -203,62 +251,8 @@ func (g *Grant) Context() context.Context {
 
 // String describes the grant for logs.
 func (g *Grant) String() string {
-	st := g.State()
+	st := g.info()
 	return fmt.Sprintf("%s %s token %d floor %d", g.Path(), st.Mode, st.Token, st.Floor)
-}
-
-// ownerSlot lends a handle's owner to one request at a time, and to the resulting grant. Concurrent requests get new
-// owners, so that the users of a handle exclude each other. The owner stays the same from one request to the next,
-// because deadlock schemes compare its age.
-type ownerSlot struct {
-	owner OwnerID
-	// shared is set if WithOwner chose the owner, which all requests then share.
-	shared bool
-
-	// mu may be held while Session.mu is taken, not the other way round.
-	mu sync.Mutex
-	// asking is set while a request of owner is in progress.
-	asking bool
-	// holds is what owner has acquired last, or nil.
-	holds interface{ over() bool }
-}
-
-func (s *Session) newOwnerSlot(o *lockOptions) *ownerSlot {
-	if last := s.cluster.lastOwner.Load(); uint64(o.owner) > last {
-		o.wrong = fmt.Sprintf("the owner is %d: choose a number from 1 to %d, or one that this client has assigned",
-			o.owner, firstAutomaticOwner-1)
-	}
-	if o.owner != 0 {
-		return &ownerSlot{owner: o.owner, shared: true}
-	}
-	return &ownerSlot{owner: s.cluster.newOwner()}
-}
-
-// take returns the owner for a request. The caller must call settle with the outcome.
-func (l *ownerSlot) take(s *Session) OwnerID {
-	if l.shared {
-		return l.owner
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.asking || l.holds != nil && !l.holds.over() {
-		return s.cluster.newOwner()
-	}
-	l.asking, l.holds = true, nil
-	return l.owner
-}
-
-// settle ends a request. After an unknown outcome the owner is never lent again.
-func (l *ownerSlot) settle(owner OwnerID, got interface{ over() bool }, err error) {
-	if l.shared || owner != l.owner {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.asking = errors.Is(err, ErrOutcomeUnknown)
-	if err == nil {
-		l.holds = got
-	}
 }
 
 // over reports whether this process has released or lost the grant.
@@ -266,15 +260,6 @@ func (g *Grant) over() bool {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
 	return g.release != nil || g.held.endCause != nil
-}
-
-func (g *Grants) over() bool {
-	for _, one := range g.grants {
-		if !one.over() {
-			return false
-		}
-	}
-	return true
 }
 
 // Holder takes locks and writes values, for the recipes. A [*Client] does so in its default session, which it replaces after an expiry,

@@ -15,19 +15,19 @@ import (
 	"lockstep/internal/tracecontext"
 )
 
-// acquire is one pending Acquire call, for one lock or several. The case of a single lock needs only one allocation.
+// acquire is one pending Acquire call, for one lock or several.
 type acquire struct {
 	request
-	body lockstepv1.ClientFrame_Acquire
-	msg  lockstepv1.Acquire
+	body   lockstepv1.ClientFrame_Acquire
+	msg    lockstepv1.Acquire
+	caller *lockCall
+	scoped bool
 
 	// Guarded by Session.mu until run has returned nil.
 
 	// parts is ordered by path. The service grants all of them at once or none, with consecutive tokens.
 	parts []part
 	sole  [1]part
-	// rejections counts the rejections caused by grants that this process has given up.
-	rejections int
 	// disposing is the number of unwanted grants that are being released. After that the caller
 	// gets failure, or, if it is nil, an error that nothing is held.
 	disposing int
@@ -41,16 +41,15 @@ type part struct {
 	grant *Grant
 }
 
-// newAcquire returns an acquire of owner for l and the locks in and, with the options o except for
+// newAcquire returns an acquire for l and the locks in and, with the options o except for
 // the modes and permits of and.
-func newAcquire(o *lockOptions, owner OwnerID, l *Lock, and ...*Lock) *acquire {
-	a := new(acquire)
+func newAcquire(o *lockOptions, caller *lockCall, l *Lock, and ...*Lock) *acquire {
+	a := &acquire{caller: caller, scoped: o.scoped}
 	a.init(l.session, "acquire", l.path, a)
 	a.sole[0].lock, a.parts = l, a.sole[:]
 	a.withdraws = true
 	a.timed = o.hold > 0
 	a.msg.Header = &a.header
-	a.msg.Owner = uint64(owner)
 	a.msg.Path = l.path
 	a.msg.Mode = lockstepv1.Mode(o.mode)
 	a.msg.WaitNs = int64(o.wait)
@@ -77,15 +76,32 @@ func newAcquire(o *lockOptions, owner OwnerID, l *Lock, and ...*Lock) *acquire {
 
 // run sends the acquire, and returns nil once all of its locks are granted and valid. Otherwise it holds none of them, or
 // releases them in the background.
-func (a *acquire) run(ctx context.Context) error {
-	return traceAcquire(ctx, a.msg.GetPath(), a.obtain)
+func (a *acquire) run(ctx context.Context, o *lockOptions) error {
+	s := a.session
+	a.ready = make(chan struct{})
+	a.propagate(ctx)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := cmp.Or(s.closedLocked(a.op, a.path), a.chooseOwnerLocked(o)); err != nil {
+		return err
+	}
+	s.grants.users[a.owner()]++
+	defer s.grants.users.decrement(a.owner())
+	if err := a.awaitIdleOwnerLocked(ctx); err != nil {
+		return err
+	}
+	s.grants.inFlight[a.owner()]++
+	a.issueLocked()
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	return a.obtain(ctx)
 }
 
 func (a *acquire) obtain(ctx context.Context) error {
 	if c := a.session.cluster; c.cfg.LongWait > 0 {
 		defer c.mono().AfterFunc(c.cfg.LongWait, func() { a.reportWait(ctx) }).Stop()
 	}
-	if err := a.do(ctx); err != nil {
+	if err := a.await(ctx); err != nil {
 		return err
 	}
 	s := a.session
@@ -107,12 +123,10 @@ func (a *acquire) obtain(ctx context.Context) error {
 // decidedLocked implements decider.
 func (a *acquire) decidedLocked(d decision) {
 	s := a.session
+	s.grants.inFlight.decrement(a.owner())
+	s.wakeLocked()
+	a.advanceTurnLocked(d.err)
 	switch {
-	case a.releasePendingLocked(d.err):
-		testprobe.Reached(testprobe.ClientAcquiredWhatItLetsGo)
-		a.reissueLocked(s.cluster.backoffFor(a.rejections))
-		a.rejections++
-		return
 	case d.err != nil:
 		a.notifyLocked(d.err)
 		return
@@ -135,6 +149,13 @@ func (a *acquire) decidedLocked(d decision) {
 	a.notifyLocked(nil)
 }
 
+// advanceTurnLocked reports a response to the send order, unless the caller has stopped waiting.
+func (a *acquire) advanceTurnLocked(err error) {
+	if !a.notified && !a.abandoned {
+		a.caller.turn.responded(err)
+	}
+}
+
 // attachLocked creates the handle for a part that was granted with a token. remaining is the rest of its hold if the lock was
 // granted at once, and otherwise 0.
 func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
@@ -144,10 +165,9 @@ func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
 		a.failure = cmp.Or(a.failure, missed(p.lock.path))
 		return
 	}
-	if errors.Is(h.endCause, ReasonReleased) {
+	if errors.Is(h.endCause, ReasonReleased) && !h.revoked {
 		// This process has released the grant, but this acquire had re-entered it before. One
 		// acquisition remains, and a new validity begins. The old contexts stay cancelled.
-		testprobe.Reached(testprobe.ClientReenteredWhatItReleases)
 		h.endCause = nil
 	}
 	if a.timed && h.capped && remaining > 0 && (!h.holdKnown || len(h.handles) == 0) {
@@ -156,7 +176,8 @@ func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
 		// one, but has not read the clocks.
 		h.setHold(a.first, remaining)
 	}
-	p.grant = &Grant{session: a.session, lock: p.lock, held: h}
+	p.grant = &Grant{&acquisition{session: a.session, lock: p.lock, held: h, call: a.caller, scoped: a.scoped}}
+	a.session.grants.users[h.owner]++
 	h.handles = append(h.handles, p.grant)
 }
 
@@ -196,7 +217,7 @@ func (a *acquire) giveBackLocked() {
 	for i := range a.parts {
 		switch g := a.parts[i].grant; {
 		case g == nil:
-		case keeps || g.held.endCause != nil:
+		case keeps || g.detached || !g.held.releasableLocked():
 			a.failure = cmp.Or(a.failure, g.held.endCause, a.session.closedLocked(a.op, a.path))
 			g.detachLocked()
 		default:
@@ -227,27 +248,6 @@ func (a *acquire) disposedLocked(err error) {
 // missed returns the error of an acquire whose grant of a lock has ended already.
 func missed(path string) error {
 	return &Error{Op: "acquire", Path: path, Err: ErrLost, Detail: "the grant ended before it reached the caller"}
-}
-
-// releasePendingLocked reports whether an acquire that was rejected because of its owner's grant will
-// succeed later. It will if this process has given up that grant, by a revocation or a release, and
-// only the service has yet to learn of it. Otherwise the process still holds the lock.
-func (a *acquire) releasePendingLocked(err error) bool {
-	several := len(a.parts) > 1 && errors.Is(err, ReasonConversion)
-	if !several && !errors.Is(err, ReasonRevoked) || a.abandoned {
-		return false
-	}
-	ended := 0
-	for i := range a.parts {
-		switch h := a.session.grants.at(a.owner(), a.parts[i].lock.path); {
-		case h == nil:
-		case h.endCause == nil:
-			return false
-		default:
-			ended++
-		}
-	}
-	return !several || ended > 0
 }
 
 // reportWait logs who is in the way of a request that has waited for Config.LongWait. A client reports one request at a time, and

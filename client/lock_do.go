@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,10 +18,10 @@ import (
 //
 // Errors:
 //   - Any error of Acquire. fn has not run then.
-//   - The error that fn returns, joined with [ErrLost] if the lock was lost while fn ran, and with any error of the
-//     release.
+//   - The error that fn returns, joined with [ErrLost] if the lock was lost while fn ran, with [ReasonJeopardy] if it
+//     was only in jeopardy, and with any error of the release.
 func (l *Lock) Do(ctx context.Context, fn func(context.Context, *Grant) error, opts ...LockOption) error {
-	g, err := l.Acquire(ctx, opts...)
+	g, err := l.Acquire(ctx, scoped(opts)...)
 	if err != nil {
 		return err
 	}
@@ -30,29 +31,32 @@ func (l *Lock) Do(ctx context.Context, fn func(context.Context, *Grant) error, o
 // Do is like Lock.Do for several locks at once. fn's context ends when any of the grants is no longer
 // valid.
 func (l *Locks) Do(ctx context.Context, fn func(context.Context, *Grants) error, opts ...LockOption) error {
-	g, err := l.Acquire(ctx, opts...)
+	g, err := l.Acquire(ctx, scoped(opts)...)
 	if err != nil {
 		return err
 	}
 	return runHolding(ctx, g, fn)
 }
 
+// scoped adds the option that marks a request of Do.
+func scoped(opts []LockOption) []LockOption {
+	return append(slices.Clip(opts), func(o *lockOptions) { o.scoped = true })
+}
+
 // holding is a Grant or Grants.
 type holding interface {
+	Parent
 	Context() context.Context
-	all() []*Grant
-	// finish releases the lock. An outstanding answer is not an error.
+	// finish releases the lock, and returns its loss, if any. An outstanding response is not an error.
 	finish(ctx context.Context) error
 }
 
-func (g *Grant) all() []*Grant  { return []*Grant{g} }
-func (g *Grants) all() []*Grant { return g.grants }
-
 func (g *Grant) finish(ctx context.Context) error {
-	if err := g.Release(ctx); !errors.Is(err, ErrOutcomeUnknown) {
+	lost := g.loss()
+	if err := g.Release(ctx); lost == nil && !errors.Is(err, ErrOutcomeUnknown) {
 		return err
 	}
-	return nil
+	return lost
 }
 
 func (g *Grants) finish(ctx context.Context) error {
@@ -66,11 +70,14 @@ func runHolding[G holding](ctx context.Context, g G, fn func(context.Context, G)
 	stop := context.AfterFunc(validity, func() { cancel(context.Cause(validity)) })
 	defer func() {
 		stop()
-		if lost := context.Cause(validity); lost != nil && ctx.Err() == nil && !errors.Is(err, ErrLost) {
-			err = errors.Join(err, lost)
-		}
+		lapse := context.Cause(g.Context()) // this also checks the clocks, in case the timer is late
+		lapse = cmp.Or(context.Cause(validity), lapse)
 		cancel(errReleased)
-		err = errors.Join(err, g.finish(context.WithoutCancel(ctx)))
+		for _, problem := range []error{lapse, g.finish(context.WithoutCancel(ctx))} {
+			if problem != nil && !errors.Is(err, problem) {
+				err = errors.Join(err, problem)
+			}
+		}
 	}()
 	return fn(held, g)
 }
@@ -98,12 +105,12 @@ func withoutDetachedGrants(ctx context.Context) context.Context {
 }
 
 // rejectAcross rejects a wait without a limit under a grant of another cluster. Neither cluster could see a deadlock.
-func (l *Lock) rejectAcross(ctx context.Context, o *lockOptions) error {
+func (l *Lock) rejectAcross(ctx context.Context, call *lockCall, o *lockOptions) error {
 	c := l.session.cluster
-	if _, limited := ctx.Deadline(); limited || o.wait != noLimit || c.standalone {
+	if _, limited := ctx.Deadline(); limited || o.wait != noLimit || c.standalone || call.reenters(l.path) {
 		return nil
 	}
-	for _, g := range outerGrants(ctx) {
+	for _, g := range slices.Concat(call.enclosing, outerGrants(withoutDetachedGrants(ctx))) {
 		other := g.session.cluster
 		if other == c || !c.sameClient(other) || g.over() {
 			continue
@@ -120,7 +127,7 @@ func (l *Lock) rejectAcross(ctx context.Context, o *lockOptions) error {
 
 // rejectNested returns ErrInvalid if a request would wait for a grant that its caller runs under. Such a wait never
 // succeeds, because ctx ends with that grant.
-func (l *Lock) rejectNested(ctx context.Context, o *lockOptions) error {
+func (l *Lock) rejectNested(ctx context.Context, call *lockCall, o *lockOptions) error {
 	outers := outerGrants(ctx)
 	// A try does not wait. A context that never ends was detached from Do's, for work that may outlive the grant. Package
 	// context does not tell whether one that can end was detached.
@@ -130,7 +137,7 @@ func (l *Lock) rejectNested(ctx context.Context, o *lockOptions) error {
 	permits := uint64(l.options.permits)
 	for i, g := range outers {
 		reentered := slices.ContainsFunc(outers[:i], func(before *Grant) bool { return before.held == g.held })
-		if reentered || g.session.cluster != l.session.cluster || l.sharesOwner(g) {
+		if reentered || g.session.cluster != l.session.cluster || g.call.stack == call.stack {
 			continue
 		}
 		outer := g.State()
@@ -152,17 +159,11 @@ func (l *Lock) rejectNested(ctx context.Context, o *lockOptions) error {
 		}
 		if blocks {
 			return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: fmt.Sprintf(
-				"this call runs under %s, and would wait for itself: give it WithOwner with the Owner of that grant, or take another lock; "+
+				"this call runs under %s, and would wait for itself: pass Within with that grant, and Reentrant for the same path; "+
 					"to get the lock after Do returns, use a context that is not derived from Do's", g.Path())}
 		}
 	}
-	return l.rejectAcross(ctx, o)
-}
-
-// sharesOwner reports whether the handle's next request has the owner of a grant that is held.
-func (l *Lock) sharesOwner(g *Grant) bool {
-	lent := g.lock.ownerSlot == l.ownerSlot && !l.ownerSlot.shared // the request gets another owner
-	return g.session == l.session && g.Owner() == l.ownerSlot.owner && !lent
+	return nil
 }
 
 // inHierarchy asks the service whether locks cover those below them in the lock's namespace. The response stays true while a

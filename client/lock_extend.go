@@ -22,13 +22,13 @@ type extension struct {
 // The new end applies to all acquisitions of the owner. Extend is safe for concurrent use.
 //
 // HeldUntil and the end of Context move when the response arrives. Until then the old end applies, so call Extend well
-// before it. If the old end passes first, the context ends and stays ended. The grant is then valid again if the
-// request has reached the service in time, and Context returns a new one.
+// before it. If the old end passes first, the grant is lost. In an explicit session it is in jeopardy instead, and
+// recovers if the request has reached the service in time.
 //
 // HeldUntil stays accurate after an error.
 //
 // Errors:
-//   - [ErrLost]: the hold has ended, the grant was released, or ctx is the context of a lost grant.
+//   - [ErrLost]: the hold has ended, or the grant was lost or released.
 //   - [ErrHeld] with [ReasonRevoked]: the grant is being revoked.
 //   - [ErrOutcomeUnknown]: ctx or the request timeout ended first. The request continues in the background.
 //   - [ErrUnavailable]: no leader answered in time, or ctx had ended before the call.
@@ -39,19 +39,17 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	const op = "extend"
 	s, h := g.session, g.held
 	s.mu.Lock()
-	token := h.info.Token
-	over := g.release != nil || h.endCause != nil
-	why := h.endCause
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	lost, closed := g.lossLocked(), s.closedLocked(op, h.path)
 	switch {
 	case d <= 0:
 		return &Error{
 			Op: op, Path: h.path, Err: ErrInvalid, Detail: fmt.Sprintf("the hold must be positive, got %v: release the lock to end it", d),
 		}
-	case over:
-		return &Error{Op: op, Path: h.path, Err: ErrLost, Reason: ReasonNotHeld, Cause: why}
-	case errors.Is(context.Cause(ctx), ErrLost) && !g.Held(): // ctx is the grant's, and the service has yet to report the end
-		return &Error{Op: op, Path: h.path, Err: ErrLost, Cause: cause(ctx)}
+	case g.release != nil || h.endCause != nil:
+		return &Error{Op: op, Path: h.path, Err: ErrLost, Reason: ReasonNotHeld, Cause: lost}
+	case closed != nil:
+		return closed
 	case ctx.Err() != nil:
 		return notSent(ctx, op, h.path, ErrUnavailable)
 	}
@@ -59,14 +57,21 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	x.init(s, op, h.path, x)
 	x.timed = true
 	x.frame.Body = &lockstepv1.ClientFrame_Extend{Extend: &lockstepv1.Extend{
-		Header: &x.header, Owner: uint64(h.owner), Path: h.path, Token: uint64(token), HoldNs: int64(d),
+		Header: &x.header, Owner: uint64(h.owner), Path: h.path, Token: uint64(h.info.Token), HoldNs: int64(d),
 	}}
-	return x.do(ctx)
+	x.ready = make(chan struct{})
+	x.propagate(ctx)
+	h.extensions++
+	x.issueLocked()
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	return x.await(ctx)
 }
 
 // decidedLocked implements decider.
 func (x *extension) decidedLocked(d decision) {
 	h, granted := x.held, d.response.GetGranted()
+	h.extensions--
 	switch {
 	case errors.Is(d.err, ReasonNotHeld):
 		h.loseLocked(h.unknown())
@@ -86,10 +91,10 @@ func (x *extension) decidedLocked(d decision) {
 // grow.
 func (x *extension) applyLocked(remaining time.Duration) error {
 	h, now := x.held, x.session.cluster.now()
-	h.hold = validity.Later(h.hold, validity.Since(x.first, validity.HoldLength(remaining)), now)
+	h.hold = validity.Later(h.hold, h.holdSpan(x.first, remaining), now)
 	x.session.refreshLocked(now)
 	if h.hold.Remaining(now) <= 0 {
-		return &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, but expired before the answer arrived"}
+		return h.checkLocked(now)
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jonboulle/clockwork"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
 	"lockstep/internal/testprobe"
@@ -26,6 +28,14 @@ type held struct {
 	hold              validity.Span
 	// endCause is why the grant is permanently invalid in this process, nil while it is not.
 	endCause error
+	// endsOnJeopardy is set if the grant is lost, instead of in jeopardy, when its validity lapses.
+	endsOnJeopardy bool
+	// margin runs from the loss until the client stops waiting for the application's release.
+	margin clockwork.Timer
+	// extensions counts the undecided extensions of the hold.
+	extensions int
+	// revoked is set once a revocation has ended the validity.
+	revoked bool
 	// revocation is the number of the revocation that is being answered, 0 if there is none.
 	revocation uint64
 	// revoker is the operator who revoked the grant, nil if unknown.
@@ -49,22 +59,9 @@ func (h *held) remainingLocked(now validity.Reading) time.Duration {
 	return min(left, h.hold.Remaining(now))
 }
 
-// expiryErrorLocked returns why the validity of the grant has ended.
-func (h *held) expiryErrorLocked(now validity.Reading) *Error {
-	e := h.lost("no heartbeat was acknowledged in time")
-	e.Cause = h.session.cause
-	if h.capped && h.hold.Remaining(now) <= 0 {
-		testprobe.Reached(testprobe.ClientHoldRanOut)
-		e.Detail = "the hold has ended"
-	} else if e.Cause == nil {
-		e.Cause = h.session.Rejection()
-	}
-	return e
-}
-
 // setHold records what remained of the hold at some moment after the reading from.
 func (h *held) setHold(from validity.Reading, remaining time.Duration) {
-	h.hold, h.holdKnown = validity.Since(from, validity.HoldLength(remaining)), true
+	h.hold, h.holdKnown = h.holdSpan(from, remaining), true
 }
 
 // holdQuery asks what remains of a hold that was granted after a wait. The client cannot know how long the event took.
@@ -107,13 +104,10 @@ func (h *held) contextLocked(now validity.Reading) context.Context {
 		h.ctx, h.cancel = context.WithCancelCause(context.Background())
 		h.session.grants.watched[h] = struct{}{}
 	}
-	switch {
-	case valid:
+	if valid {
 		h.session.armLocked(now)
-	case h.endCause != nil:
-		h.invalidateLocked(h.endCause)
-	default:
-		h.invalidateLocked(h.expiryErrorLocked(now))
+	} else {
+		h.invalidateLocked(h.checkLocked(now))
 	}
 	return h.ctx
 }
@@ -123,16 +117,6 @@ func (h *held) invalidateLocked(why error) {
 	delete(h.session.grants.watched, h)
 	if h.cancel != nil {
 		h.cancel(why)
-	}
-}
-
-// endValidityLocked ends the grant's validity permanently. Acquires that still wait for the grant to become
-// valid fail with why.
-func (h *held) endValidityLocked(why error) {
-	h.endCause = cmp.Or(h.endCause, why)
-	h.invalidateLocked(why)
-	if len(h.handles) > 0 {
-		h.session.wakeLocked()
 	}
 }
 
@@ -172,6 +156,10 @@ type grantSet struct {
 	byLock map[ownedLock]*held
 	// watched holds the grants whose context is yet to be cancelled.
 	watched map[*held]struct{}
+	// users counts each owner's running Acquire calls and attached handles.
+	users ownerCounts
+	// inFlight counts each owner's undecided acquires and releases.
+	inFlight ownerCounts
 }
 
 // ownedLock identifies a grant at one position: an owner never has two grants on a lock.
@@ -181,7 +169,7 @@ type ownedLock struct {
 }
 
 func newGrantSet() grantSet {
-	return grantSet{byLock: make(map[ownedLock]*held), watched: make(map[*held]struct{})}
+	return grantSet{byLock: make(map[ownedLock]*held), watched: make(map[*held]struct{}), users: ownerCounts{}, inFlight: ownerCounts{}}
 }
 
 // at returns an owner's grant on a lock, or nil.
@@ -217,6 +205,7 @@ func (g *grantSet) adopt(s *Session, info GrantInfo) *held {
 		h.loseLocked(h.unknown())
 	}
 	h = &held{session: s, path: info.Path, owner: info.Owner, info: info, capped: info.Until != 0, holdKnown: info.Until == 0}
+	h.endsOnJeopardy = s.isDefault
 	g.byLock[ownedLock{h.owner, h.path}] = h
 	return h
 }

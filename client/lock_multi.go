@@ -45,7 +45,7 @@ func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 	requested = slices.SortedFunc(slices.Values(requested), func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	first := s.Lock(requested[0].Path, opts...)
 	for _, w := range requested {
-		lock := &Lock{session: s, path: w.Path, options: first.options, ownerSlot: first.ownerSlot}
+		lock := &Lock{session: s, path: w.Path, options: first.options, owner: first.owner}
 		switch {
 		case w.Permits != 0 || w.Of != 0:
 			lock.options.mode, lock.options.permits, lock.options.of = ModePermit, w.Permits, w.Of
@@ -83,9 +83,11 @@ func CheckRequests(requested []LockRequest) error {
 }
 
 // Paths returns the paths of the locks, in order.
-func (l *Locks) Paths() []string {
-	paths := make([]string, len(l.locks))
-	for i, lock := range l.locks {
+func (l *Locks) Paths() []string { return pathsOf(l.locks) }
+
+func pathsOf(locks []*Lock) []string {
+	paths := make([]string, len(locks))
+	for i, lock := range locks {
 		paths[i] = lock.path
 	}
 	return paths
@@ -99,46 +101,20 @@ func (l *Locks) Owner() OwnerID {
 	if l.rejection != nil {
 		return 0
 	}
-	return l.locks[0].ownerSlot.owner
+	return l.locks[0].owner
 }
 
 // Acquire waits until all of the locks are granted and valid. If it fails, none of them is held.
-// Otherwise it is like Lock.Acquire, with the same errors. It also returns ReasonConversion if the
-// owner already holds one of the locks.
+// Otherwise it is like Lock.Acquire, with the same errors. It is never reentrant.
 func (l *Locks) Acquire(ctx context.Context, opts ...LockOption) (*Grants, error) {
 	if l.rejection != nil {
 		return nil, l.rejection
 	}
-	first := l.locks[0]
-	options := first.options.forRequest(opts)
-	var grants *Grants
-	err := l.session.route(ctx, routed{op: "acquire", path: first.path, wait: options.wait}, func(wait time.Duration) (err error) {
-		grants, err = l.acquire(ctx, options.waiting(wait))
-		return err
-	})
-	return grants, err
-}
-
-// acquire makes one request.
-func (l *Locks) acquire(ctx context.Context, options lockOptions) (*Grants, error) {
-	first := l.locks[0]
-	for _, lock := range l.locks {
-		if err := lock.check(ctx, &options); err != nil {
-			return nil, err
-		}
-	}
-	owner := first.ownerSlot.take(l.session)
-	a := newAcquire(&options, owner, first, l.locks[1:]...)
-	if err := a.run(ctx); err != nil {
-		first.ownerSlot.settle(owner, nil, err)
+	grants, err := l.session.acquire(ctx, l.locks[0].options.forRequest(opts), l.locks...)
+	if err != nil {
 		return nil, err
 	}
-	g := &Grants{session: l.session, grants: make([]*Grant, len(a.parts))}
-	for i := range a.parts {
-		g.grants[i] = a.parts[i].grant
-	}
-	first.ownerSlot.settle(owner, g, nil)
-	return g, nil
+	return &Grants{session: l.session, grants: grants}, nil
 }
 
 // TryAcquire acquires the locks if all are available at once. Otherwise it returns ErrHeld.

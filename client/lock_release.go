@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -31,6 +32,7 @@ type release struct {
 //
 // Errors:
 //   - [ErrLost] with [ReasonNotHeld]: the acquisition was released before, or the grant had ended.
+//   - [ErrLost] without it: the grant was lost earlier, and the lock is now released.
 //   - [ErrOutcomeUnknown]: ctx or the request timeout ended first. The request continues in the background. Call
 //     Release again to learn the outcome.
 //   - [ErrSessionExpired]: the session has ended.
@@ -45,9 +47,11 @@ func (g *Grant) beginRelease() chan error {
 	r := g.release
 	switch {
 	case r == nil && s.cause != nil:
+		g.detachLocked()
 		done <- sessionError("release", g.Path(), s.cause)
 		return done
-	case r == nil && !s.grants.has(g.held):
+	case r == nil && !g.held.releasableLocked():
+		g.detachLocked()
 		done <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: g.held.endCause}
 		return done
 	case r == nil:
@@ -90,10 +94,25 @@ func (g *Grant) awaitRelease(ctx context.Context, waiter chan error) error {
 	}
 }
 
-// detachLocked removes the handle from its grant.
+// releasableLocked reports whether a release request ends the grant. A revoked one ends with its confirmation.
+func (h *held) releasableLocked() bool {
+	return h.session.cause == nil && h.session.grants.has(h) && !h.revoked
+}
+
+// detachLocked records that the work under the acquisition is over.
 func (g *Grant) detachLocked() {
-	h := g.held
-	h.handles = slices.DeleteFunc(h.handles, func(other *Grant) bool { return other == g })
+	if g.detached {
+		return
+	}
+	s, h := g.session, g.held
+	g.detached, g.lost = true, h.endCause
+	h.handles = slices.DeleteFunc(h.handles, func(other *Grant) bool { return other.detached })
+	s.grants.users.decrement(h.owner)
+	s.wakeLocked()
+	if len(h.handles) == 0 && h.margin != nil {
+		h.margin.Stop()
+	}
+	h.confirmRevocationLocked()
 }
 
 // releaseLocked releases the acquisition. If it is the last one, the grant becomes invalid before the request is sent.
@@ -104,6 +123,7 @@ func (g *Grant) releaseLocked(disposes *acquire) *release {
 	if h := g.held; len(h.handles) == 0 {
 		h.endValidityLocked(errReleased)
 	}
+	g.session.grants.inFlight[g.Owner()]++
 	g.release.issueLocked()
 	return g.release
 }
@@ -124,6 +144,8 @@ func newRelease(g *Grant, disposes *acquire) *release {
 
 // decidedLocked implements decider.
 func (r *release) decidedLocked(d decision) {
+	r.session.grants.inFlight.decrement(r.grant.Owner())
+	r.session.wakeLocked()
 	released := d.response.GetReleased()
 	if released != nil && released.GetRemaining() == 0 || errors.Is(d.err, ReasonNotHeld) {
 		r.grant.held.loseLocked(errReleased)
@@ -131,8 +153,8 @@ func (r *release) decidedLocked(d decision) {
 	if d.err == nil && released == nil {
 		d.err = unexpected(r.op, r.path, d.response)
 	}
-	r.err, r.reported = d.err, len(r.waiters) > 0
-	r.reportLocked(d.err)
+	r.err, r.reported = cmp.Or(d.err, r.grant.lost), len(r.waiters) > 0
+	r.reportLocked(r.err)
 	if r.disposes != nil {
 		r.disposes.disposedLocked(d.err)
 	}

@@ -16,10 +16,10 @@ type yielding struct {
 }
 
 // WithYield lets the holder finish its work when the lock is revoked. The client then calls do, and
-// gives up the lock when do has returned or released the grant, or after within, whichever is
-// first. Until then the grant stays valid; afterwards its context ends. The context passed to do
-// ends after within. Without WithYield, the grant becomes invalid as soon as the client learns of the
-// revocation.
+// the grant stays valid until do returns, for at most within. The context passed to do ends after
+// within. Without WithYield, the grant is lost as soon as the client learns of the revocation.
+//
+// Either way, the next holder gets the lock once the grant is released or its stop margin has passed.
 func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) LockOption {
 	return lockOnlyOption("WithYield", func(o *lockOptions) {
 		o.yield = (yielding{within, do})
@@ -46,7 +46,7 @@ func (h *held) revokingLocked(number uint64) {
 		}
 	}
 	if len(asked) == 0 {
-		h.confirmRevocationLocked()
+		h.revokeLocked()
 		return
 	}
 	testprobe.Reached(testprobe.ClientYielded)
@@ -77,21 +77,26 @@ func (h *held) yield(asked []*Grant) {
 	all.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	h.revokeLocked()
+}
+
+// revokeLocked ends the validity of a grant that is being revoked.
+func (h *held) revokeLocked() {
+	h.revoked = true
+	why := &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.by(), Reason: ReasonRevoked}
+	h.endValidityLocked(why)
 	h.confirmRevocationLocked()
 }
 
-// confirmRevocationLocked ends the validity of a revoked grant permanently and then tells the service, which frees
-// the lock.
+// confirmRevocationLocked lets the service release a revoked lock, once no work is running under it.
 func (h *held) confirmRevocationLocked() {
 	s := h.session
+	if !h.revoked || len(h.handles) > 0 {
+		return
+	}
 	if !s.grants.has(h) || s.cause != nil || s.ending {
 		return // it has ended, or will end with the session
 	}
-	why := &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.by(), Reason: ReasonRevoked}
-	h.endValidityLocked(why)
-	// This also applies if the grant was being released: an acquire that re-entered the grant
-	// before the revocation must not treat it as valid.
-	h.endCause = why
 	r := s.newRequest("confirm revocation", h.path, func(d decision) {
 		if d.err != nil { // otherwise an event reports the end of the grant
 			s.cluster.mono().AfterFunc(s.cluster.cfg.BackoffMax, func() {

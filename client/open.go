@@ -74,7 +74,8 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 		return nil, err
 	}
 	c, err := New(ctx, o.config(found), Deps{
-		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger, Closed: release,
+		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger,
+		droppedLog: cmp.Or(o.logger, slog.Default()), Closed: release,
 		Endpoints: func() []string { return o.findAgain(found) },
 		Clusters:  func() []ConfiguredCluster { return o.otherClusters(found) },
 	})
@@ -107,6 +108,7 @@ func (o *openOptions) config(found *clientconfig.Found) Config {
 	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, self()), o.connections
 	cfg.Host = hostname()
+	cfg.TTL = o.ttl
 	cfg.PreferEndpoints, cfg.InBackground = o.preferEndpoints, o.inBackground
 	cfg.OnlyEndpoints = found.OnlyEndpoints.Value == "true"
 	cfg.NearestReads = o.nearestReads

@@ -28,6 +28,7 @@ type openOptions struct {
 	configFile        string
 	cluster, agent    string
 	transport         string
+	ttl               time.Duration
 	connections       int
 	requestTimeout    time.Duration
 	requestTimeoutSet bool
@@ -102,6 +103,11 @@ func WithAgent(agent string) Option { return func(o *openOptions) { o.agent = ag
 // it is "auto": the client uses TCP where that works, and QUIC elsewhere. Open returns ErrInvalid for any other name.
 func WithTransport(name string) Option { return func(o *openOptions) { o.transport = name } }
 
+// WithSessionTTL sets how long the service keeps this client's locks after its last heartbeat: 3 s
+// to 24 h, by default 10 s. The last 2/5 of it are the stop margin. [WithTTL] overrides it for an
+// explicit session.
+func WithSessionTTL(d time.Duration) Option { return func(o *openOptions) { o.ttl = d } }
+
 // WithConnections distributes sessions over n connections, 1 to MaxConnections.
 func WithConnections(n int) Option { return func(o *openOptions) { o.connections = n } }
 
@@ -111,5 +117,6 @@ func WithRequestTimeout(d time.Duration) Option {
 	return func(o *openOptions) { o.requestTimeout, o.requestTimeoutSet = d, true }
 }
 
-// WithLogger sets the logger, which also hears who holds a lock after a wait of 10 seconds. By default the client logs nothing.
+// WithLogger sets the logger, which also hears who holds a lock after a wait of 10 seconds.
+// By default the client only warns about dropped grants, through slog.Default.
 func WithLogger(l *slog.Logger) Option { return func(o *openOptions) { o.logger = l } }

@@ -14,15 +14,18 @@ type SessionOption func(*sessionOptions)
 type sessionOptions struct {
 	ttl, grace time.Duration
 	// graceSet is set if WithGrace was given. Otherwise the grace period follows from the TTL.
-	graceSet bool
-	label    string
-	host     string
-	kind     string
-	outers   []Outer
+	graceSet  bool
+	label     string
+	host      string
+	kind      string
+	outers    []Outer
+	isDefault bool
 }
 
 // WithTTL sets how long after the last heartbeat the service releases the session's locks: 3 s to 24 h,
-// by default 10 s. With less than 5 s, a change of leader may put the session in jeopardy. For a lock that
+// by default the client's TTL (Config.TTL).
+//
+// With less than 5 s, a change of leader may put the session in jeopardy. For a lock that
 // ends sooner than 3 s, use WithHold, which goes down to 1 ms.
 func WithTTL(d time.Duration) SessionOption { return func(o *sessionOptions) { o.ttl = d } }
 
@@ -58,7 +61,7 @@ func WithOuters(outers ...Outer) SessionOption {
 }
 
 // LockOption configures a lock, or one request for it. Lock.Acquire takes the options of a request:
-// WithWait, WithPriority and WithLink. Grant.Convert takes WithWait only.
+// WithWait, WithPriority, WithLink, Within and Reentrant. Grant.Convert takes WithWait only.
 type LockOption func(*lockOptions)
 
 type lockOptions struct {
@@ -73,6 +76,10 @@ type lockOptions struct {
 	wait                time.Duration // noLimit, or 0 or more
 	priority            uint32
 	link                string
+	within              []*Grant
+	reentrant           bool
+	// scoped is set by Do.
+	scoped bool
 	// request is set while the options of one request are applied.
 	request bool
 	// wrong says what is wrong with the options. It is empty if nothing is.
@@ -154,7 +161,8 @@ func (o *lockOptions) rejectModeWithPermits() {
 const modeWithPermits = "both a mode and permits were given: a semaphore has no modes, so omit one of them"
 
 // WithHold limits how long a grant lasts. The service ends the grant after d, and the client treats it
-// as valid for slightly less. Acquiring again while holding does not extend the limit, but Grant.Extend does.
+// as valid for slightly less. Client.Acquire and Client.Do also subtract a stop margin: a sixth of d, at
+// most the grace period. Reentering a grant does not extend the limit, but Grant.Extend does.
 func WithHold(d time.Duration) LockOption {
 	return lockOnlyOption("WithHold", func(o *lockOptions) {
 		o.hold = d
@@ -179,10 +187,10 @@ func WithPersistence() LockOption {
 	return lockOnlyOption("WithPersistence", func(o *lockOptions) { o.persistent = true })
 }
 
-// WithOwner makes the lock reentrant: all requests of the session with the same owner share one grant
-// instead of excluding each other, and the lock is free when each has released it. Choose a number
-// from 1 to 1<<32-1, the Owner of another handle of this client, or the result of Client.NewOwner. An
-// owner can wait for one request at a time. It is also what deadlock schemes compare: give one owner to all locks of one transaction.
+// WithOwner names the request's owner, so that it keeps its age across retries after ReasonDeadlock.
+// Pass the result of Client.NewOwner, or a number from 1 to 1<<32-1. The request fails with ErrInvalid
+// if the owner is already waiting for or holding a lock in the session. To nest calls, use [Within],
+// which takes precedence.
 func WithOwner(id OwnerID) LockOption {
 	return lockOnlyOption("WithOwner", func(o *lockOptions) {
 		o.owner = id

@@ -56,10 +56,16 @@ func (g *Grant) Validate(ctx context.Context) error {
 		Session: uint64(s.id), Owner: uint64(g.Owner()), Path: g.Path(), Token: uint64(g.Token()),
 	}}
 	response, err := ask(ctx, s.link, q, (*lockstepv1.NodeFrame).GetValidated)
-	if err == nil && !response.GetHeld() {
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !response.GetHeld() {
+		g.held.endValidityLocked(g.held.unknown())
 		return &Error{Op: "validate", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}
 	}
-	return err
+	return g.held.endCause // a loss is final, even while the service still has the grant
 }
 
 // consistency returns the requested consistency as a message.

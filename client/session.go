@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -21,6 +20,9 @@ type Session struct {
 	id      SessionID
 	epoch   uint64
 	secret  []byte
+	// isDefault is set for the session of Client.Acquire and Client.Do.
+	isDefault bool
+	order     sendOrder
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -71,7 +73,8 @@ func (s *Session) ID() SessionID { return s.id }
 func (s *Session) TTL() time.Duration { return s.lifetime.ttl }
 
 // Grace returns the grace period: the last part of the TTL, in which the session is no longer valid
-// but can be recovered.
+// but can be recovered. It is also the stop margin: how long the client waits for the work under a
+// lost grant before it releases the lock.
 func (s *Session) Grace() time.Duration { return s.lifetime.grace }
 
 // State returns StateAlive while the session is valid, StateJeopardy while it is not valid but may
@@ -172,8 +175,8 @@ func (s *Session) refreshLocked(now validity.Reading) {
 		s.enterLocked(StateJeopardy, now.Mono)
 	}
 	for h := range s.grants.watched {
-		if h.remainingLocked(now) <= 0 {
-			h.invalidateLocked(h.expiryErrorLocked(now))
+		if err := h.checkLocked(now); err != nil {
+			h.invalidateLocked(err)
 		}
 	}
 	s.armLocked(now)
@@ -293,8 +296,7 @@ func (s *Session) endLocked(why *Error) {
 	}
 	s.cause = why
 	for _, h := range s.grants.byLock {
-		h.invalidateLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Cause: why})
-		h.endCause = cmp.Or(h.endCause, s.cause)
+		h.endValidityLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Cause: why})
 	}
 	if s.alarm != nil {
 		s.alarm.Stop()

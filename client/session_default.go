@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,6 +15,9 @@ type defaultSession struct {
 	// sem holds one element while somebody uses session or opens it.
 	sem     chan struct{}
 	session *Session
+	closed  atomic.Bool
+	// order is used in the home cluster only, so that a call keeps its place when its path moves.
+	order sendOrder
 }
 
 // Do acquires the lock at path, runs fn and releases the lock, even if fn panics. fn's context ends when ctx ends or
@@ -21,8 +25,8 @@ type defaultSession struct {
 //
 // Two calls exclude each other, even within one process and even if one is nested in the other. A request of this
 // client with fn's context fails at once with [ErrInvalid] if it would wait for this grant: if it needs the same lock,
-// or one above or below it, in a conflicting mode. Pass WithOwner(g.Owner()) to nested calls. They then share the
-// grant, and the service detects deadlocks that involve them.
+// or one above or below it, in a conflicting mode. Pass [Within] to nested calls. They then share the grant's
+// owner, and the service detects deadlocks that involve them.
 //
 // Work that should get the lock after fn returns needs a context that is not derived from fn's. context.WithoutCancel
 // works, too, but limit the wait with [WithWait]: a timeout on top of WithoutCancel makes the call count as nested.
@@ -32,7 +36,7 @@ type defaultSession struct {
 //   - The error that fn returns, joined with [ErrLost] if the lock was lost while fn ran, and with any error of the
 //     release.
 func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Context, g *Grant) error, opts ...LockOption) error {
-	g, err := c.Acquire(ctx, path, opts...)
+	g, err := acquireAtOwner(ctx, c, path, scoped(opts))
 	if err != nil {
 		return err
 	}
@@ -41,37 +45,62 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 
 // Acquire waits in the queue of the lock at path until it is granted. Only ctx and [WithWait] limit the time in the
 // queue. The caller must release the grant. Each call has its own owner, so two calls exclude each other even within
-// one process; [WithOwner] makes calls reentrant.
+// one process, unless they are nested with [Within]. Calls for one path enter its queue in call order. A grant
+// that is garbage-collected without a release logs a warning, and stays held.
 //
 // Acquire and Do use the client's default session. The client opens it on first use, and replaces it after it has
 // expired. Acquire returns the same errors as [Lock.Acquire], but retries if the session expires during the wait.
 func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
-	return acquireAtOwner(ctx, c, path, opts)
+	g, err := acquireAtOwner(ctx, c, path, opts)
+	if err != nil {
+		return nil, err
+	}
+	return g.warnIfDropped(), nil
 }
 
 // acquireAtOwner acquires a lock in the default session of the cluster that owns its path.
 func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOption) (*Grant, error) {
 	options := lockOptionsOf(opts)
-	var grant *Grant
+	home := t.homeCluster()
+	call, err := beginCall(home, &home.defaultSession.order, &options, path)
+	if err != nil {
+		return nil, err
+	}
+	var grants []*Grant
 	q := routed{op: "acquire", path: path, wait: options.wait, stays: options.persistent}
-	err := route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) (err error) {
-		grant, err = cluster.acquireOwn(ctx, path, wait, opts)
+	err = route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) (err error) {
+		grants, err = cluster.acquireOwn(ctx, call, path, wait, opts)
 		return err
 	})
-	return grant, err
+	call.finish(grants)
+	if err != nil {
+		return nil, err
+	}
+	return grants[0], nil
 }
 
-// acquireOwn acquires a lock in the default session of the cluster.
-func (c *Cluster) acquireOwn(ctx context.Context, path string, wait time.Duration, opts []LockOption) (*Grant, error) {
+// acquireOwn acquires a lock in the default session of the cluster, or in the session of an enclosing grant.
+func (c *Cluster) acquireOwn(ctx context.Context, call *lockCall, path string, wait time.Duration, opts []LockOption) ([]*Grant, error) {
 	for began, rest := c.mono().Now(), wait; ; {
+		if err := call.turn.await(ctx, c, wait); err != nil {
+			return nil, err
+		}
+		if outer := call.outerIn(c); outer != nil {
+			lock := outer.session.Lock(path, opts...)
+			grants, err := outer.session.acquireOnce(ctx, call, lock.options.waiting(rest), lock)
+			if errors.Is(err, ErrSessionExpired) {
+				return nil, outerLost(outer, err)
+			}
+			return grants, err
+		}
 		s, err := c.defaultSession.getUnless(ctx, c, func() error { return c.rejectInOutage(ctx, path, wait) })
 		if err != nil {
 			return nil, err
 		}
 		lock := s.Lock(path, opts...)
-		g, err := lock.acquire(ctx, lock.options.waiting(rest))
+		grants, err := s.acquireOnce(ctx, call, lock.options.waiting(rest), lock)
 		if !errors.Is(err, ErrSessionExpired) || errors.Is(err, ReasonClosed) || lock.options.persistent {
-			return g, err // a persistent grant may have outlived the session, and be in the way
+			return grants, err // a persistent grant may have outlived the session, and be in the way
 		}
 		if wait > 0 {
 			rest = max(wait-c.mono().Since(began), 0)
@@ -111,13 +140,16 @@ func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, reject func(
 			Op: "open session", Err: ErrTimeout, Detail: "the context ended while another call opened the session", Cause: cause(ctx),
 		}
 	}
+	if o.closed.Load() {
+		return nil, &Error{Op: "acquire", Err: ErrUnavailable, Reason: ReasonClosed}
+	}
 	if o.session != nil && o.session.accepts() {
 		return o.session, nil
 	}
 	if err := reject(); err != nil {
 		return nil, err
 	}
-	s, err := c.NewSession(ctx, WithLabel(c.cfg.Agent))
+	s, err := c.NewSession(ctx, func(o *sessionOptions) { o.isDefault = true })
 	if err != nil {
 		return nil, err
 	}
@@ -125,21 +157,31 @@ func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, reject func(
 	return s, nil
 }
 
-// end ends the session, so that others get its locks at once and not after its TTL. Nobody can use it
-// afterwards.
+// end waits for the work under the session's grants and then ends it, so that other clients need not
+// wait for its TTL. No new session is opened afterwards.
 func (o *defaultSession) end(c *Cluster) {
-	ctx, cancel := c.withTimeout(context.Background(), closeTimeout)
+	o.closed.Store(true)
+	opening, cancel := c.withTimeout(c.ctx, closeTimeout)
 	defer cancel()
 	select {
-	case o.sem <- struct{}{}: // and it stays taken
-	case <-ctx.Done(): // a caller is opening the session, and fails when the client stops
-		return
-	case <-c.ctx.Done(): // closed before
+	case o.sem <- struct{}{}:
+	case <-opening.Done(): // a caller is opening the session, and fails when the client stops
 		return
 	}
-	if o.session != nil {
-		_ = o.session.End(ctx) // without a response it ends by its TTL
+	s := o.session
+	<-o.sem
+	if s == nil {
+		return
 	}
+	s.mu.Lock()
+	s.beginEndLocked()
+	s.awaitWorkLocked()
+	f := s.newEndRequest()
+	f.sendLocked()
+	s.mu.Unlock()
+	ctx, cancel := c.withTimeout(c.ctx, closeTimeout)
+	defer cancel()
+	_ = f.await(ctx) // without a response it ends by its TTL
 }
 
 // accepts reports whether the session takes more requests.

@@ -27,35 +27,78 @@ type endRequest struct{ request }
 // already over. If ctx or the RequestTimeout ends first, the error is ErrOutcomeUnknown and the
 // request continues in the background. The session sends no more heartbeats and ends after its TTL
 // at the latest.
+//
+// If functions are running under Do, End first waits for them to return, for at most the stop margin.
 func (s *Session) End(ctx context.Context) error {
-	f := new(endRequest)
-	f.init(s, "end session", "", f)
-	f.ready = make(chan struct{})
-	f.frame.Body = &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: &f.header}}
+	f := s.newEndRequest()
 	s.mu.Lock()
 	if s.cause != nil {
 		defer s.mu.Unlock()
 		return f.ignoreEnded(s.cause)
 	}
-	s.ending = true
-	now := s.cluster.now()
-	for h := range s.grants.watched {
-		h.invalidateLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "the session is being ended", Reason: ReasonReleased})
+	s.beginEndLocked()
+	if s.hasWorkLocked() {
+		go func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.awaitWorkLocked()
+			f.sendLocked()
+		}()
+	} else {
+		f.sendLocked()
 	}
-	s.refreshLocked(now)
-	f.dropAcquiresLocked()
-	f.issueLocked()
 	s.mu.Unlock()
-	s.link.mu.Lock()
-	s.quiet = true
-	s.link.mu.Unlock()
 	return f.await(ctx)
+}
+
+func (s *Session) newEndRequest() *endRequest {
+	f := new(endRequest)
+	f.init(s, "end session", "", f)
+	f.ready = make(chan struct{})
+	f.frame.Body = &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: &f.header}}
+	return f
+}
+
+// sendLocked issues the request and stops the heartbeats.
+func (f *endRequest) sendLocked() {
+	f.issueLocked()
+	f.link.mu.Lock()
+	defer f.link.mu.Unlock()
+	f.session.quiet = true
+}
+
+// beginEndLocked tells the session's holders and waiters to stop.
+func (s *Session) beginEndLocked() {
+	s.ending = true
+	s.refreshLocked(s.cluster.now())
+	s.dropAcquiresLocked()
+}
+
+// hasWorkLocked reports whether work may be running under a grant. Ending an explicit session counts
+// as the application's release of its grants, except for those of Do.
+func (s *Session) hasWorkLocked() bool {
+	for _, h := range s.grants.byLock {
+		if slices.ContainsFunc(h.handles, func(g *Grant) bool { return g.scoped || s.isDefault }) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitWorkLocked waits until the work has stopped, the stop margin has passed or the session is over.
+func (s *Session) awaitWorkLocked() {
+	margin, cancel := s.cluster.withTimeout(s.ctx, s.Grace())
+	defer cancel()
+	for s.hasWorkLocked() {
+		if !s.waitLocked(margin) {
+			return
+		}
+	}
 }
 
 // dropAcquiresLocked ends all acquires and conversions with the session. Those that no node has
 // received are never sent.
-func (f *endRequest) dropAcquiresLocked() {
-	s := f.session
+func (s *Session) dropAcquiresLocked() {
 	requests := s.window.all()
 	s.window.backlog = slices.DeleteFunc(s.window.backlog, (*request).asksForLock)
 	for _, r := range requests {

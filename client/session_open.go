@@ -41,7 +41,7 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 
 // NewSession is like [Client.NewSession], but opens the session in this cluster.
 func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Session, error) {
-	options := sessionOptions{ttl: defaultTTL}
+	options := sessionOptions{ttl: cmp.Or(c.cfg.TTL, defaultTTL)}
 	for _, o := range opts {
 		o(&options)
 	}
@@ -54,6 +54,7 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 	secret := make([]byte, secretBytes)
 	c.rng.fill(secret)
 	o := c.newOpening(secret)
+	o.opens.isDefault = options.isDefault
 	if err := o.opens.link.breaker.reject(ctx, o.op, "", noLimit); err != nil {
 		return nil, err
 	}

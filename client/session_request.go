@@ -52,7 +52,7 @@ type decision struct {
 
 // decider is what one kind of request does with its decision.
 type decider interface {
-	// decidedLocked is called once for each time that the request was issued.
+	// decidedLocked is called once.
 	decidedLocked(d decision)
 }
 
@@ -147,25 +147,6 @@ func (r *request) issueLocked() {
 	s.link.submit(&r.call)
 }
 
-// reissueLocked issues a request again after a pause. It gets a new sequence, because the service has decided the old one.
-func (r *request) reissueLocked(after time.Duration) {
-	s := r.session
-	s.window.finish(r.sequence)
-	r.sequence, r.decided = 0, false
-	s.link.renew(&r.call)
-	s.cluster.mono().AfterFunc(max(after, s.cluster.cfg.BackoffMin), func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		switch over := s.closedLocked(r.op, r.path); {
-		case r.decided:
-		case over != nil && r.asksForLock():
-			r.decideLocked(decision{err: over})
-		default:
-			r.issueLocked()
-		}
-	})
-}
-
 // responded implements handler. It gets failures, and those answers that need no place among the session's events.
 func (r *request) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
 	s := r.session
@@ -188,6 +169,9 @@ func (r *request) respondLocked(f *lockstepv1.NodeFrame) {
 	switch {
 	case f.GetQueued() != nil && r.asksForLock():
 		r.queued = true
+		if a, is := r.decider.(*acquire); is {
+			a.advanceTurnLocked(nil)
+		}
 		r.session.window.acknowledge(r.sequence)
 	case f.GetRejection() != nil:
 		r.rejectedLocked(f.GetRejection())

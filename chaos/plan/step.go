@@ -54,7 +54,8 @@ type Acquire struct {
 	// Through selects the part of the client to use. All but Handle
 	// ignore Again and support only EndRelease.
 	Through Through
-	// Owner is the owner ID that the application chose; 0 means a new one.
+	// Owner is the owner ID that the application chose; 0 means a new one. If that owner holds a
+	// lock, the request nests in its newest grant.
 	Owner int
 	// Again is how often the handle is acquired again while it holds the lock.
 	Again int

@@ -125,6 +125,17 @@ func (v lockRequest) acquireOptions() (options []client.LockOption) {
 	return options
 }
 
+// nestedOptions returns the options of a request, nested in its owner's newest grant if there is one.
+// That grant may belong to another worker, so requests race with its release and with other children.
+func (w *worker) nestedOptions(v lockRequest, owner client.OwnerID) []client.LockOption {
+	for _, h := range slices.Backward(w.validities.all()) {
+		if g := h.grant; w.shared == nil && g.Session() == v.session && g.Owner() == owner && g.Held() {
+			return append(v.acquireOptions(), client.Within(g), client.Reentrant())
+		}
+	}
+	return v.acquireOptions()
+}
+
 // acquire runs an acquire step.
 func (w *worker) acquire(ctx context.Context, a *plan.Acquire) bool {
 	if a.Through == plan.Client {
@@ -160,6 +171,9 @@ func (w *worker) throughHandle(ctx context.Context, v lockRequest) bool {
 	if len(holdings) == 0 {
 		return false
 	}
+	if w.acquired != nil {
+		w.acquired()
+	}
 	w.last = holdings[0]
 	w.useReleased(ctx)
 	w.released = nil
@@ -177,13 +191,7 @@ func (w *worker) acquireOnce(ctx context.Context, v lockRequest, handle *client.
 		call.Owner = placeholderOwner + w.deps.NextOp()
 	}
 	op := w.call(call)
-	var g *client.Grant
-	var err error
-	if v.wait == 0 {
-		g, err = handle.TryAcquire(ctx)
-	} else {
-		g, err = handle.Acquire(ctx, v.acquireOptions()...)
-	}
+	g, err := handle.Acquire(ctx, w.nestedOptions(v, handle.Owner())...)
 	if err != nil {
 		w.failed(op, call.Operation, err)
 		return nil
@@ -357,7 +365,7 @@ func (w *worker) throughDo(ctx context.Context, v lockRequest) bool {
 		call = w.releaseCall(h)
 		op = w.call(call)
 		return nil
-	}, v.acquireOptions()...)
+	}, w.nestedOptions(v, handle.Owner())...)
 	if h == nil {
 		w.failed(op, call.Operation, err)
 		return false

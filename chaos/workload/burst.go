@@ -33,6 +33,10 @@ func (w *worker) burst(ctx context.Context, a *plan.Burst) bool {
 		request.End, rounds = plan.EndRelease, 2
 	}
 	members := make([]*worker, a.Size)
+	decided := make([]chan struct{}, a.Size)
+	for i := range decided {
+		decided[i] = make(chan struct{})
+	}
 	var got atomic.Int64
 	together(members, func(i int) {
 		own := request
@@ -46,6 +50,15 @@ func (w *worker) burst(ctx context.Context, a *plan.Burst) bool {
 			own.Path += "-" + itoa(i+1) // a sibling, because a holder of Path would block all locks below it
 		}
 		members[i] = &worker{process: w.process, spec: w.spec, name: w.name + "." + itoa(i+1), slot: w.slot, shared: shared}
+		members[i].acquired = sync.OnceFunc(func() { close(decided[i]) })
+		defer members[i].acquired()
+		if a.Owners > 0 && i >= a.Owners { // an owner makes one request at a time
+			select {
+			case <-decided[i-a.Owners]:
+			case <-w.deps.Healed:
+				return
+			}
+		}
 		for range rounds {
 			if members[i].acquire(ctx, &own) {
 				got.Add(1)

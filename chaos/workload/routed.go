@@ -45,7 +45,19 @@ func (w *worker) throughClient(ctx context.Context, v lockRequest) bool {
 		return false
 	}
 	w.last = w.granted(op, v, g)
-	w.hold(ctx, v, w.last)
-	w.release(ctx, w.last, 0 /* timeout */)
+	// Release a lost grant at once, even during another call, so that the history has the release
+	// before the stop margin ends.
+	h, released := w.last, make(chan struct{})
+	helper := &worker{process: w.process, name: w.name + ".1"}
+	stop := context.AfterFunc(g.Context(), func() {
+		defer close(released)
+		helper.release(ctx, h, 0 /* timeout */)
+	})
+	w.hold(ctx, v, h)
+	if stop() {
+		w.release(ctx, h, 0 /* timeout */)
+	} else {
+		<-released
+	}
 	return true
 }

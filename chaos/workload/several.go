@@ -68,7 +68,7 @@ func (w *worker) allAtOnce(ctx context.Context, v lockRequest, requests []lockRe
 	call := v.call(w.name, uint64(locks.Owner()))
 	call.And = history.ListOf(and...)
 	op := w.call(call)
-	grants, err := locks.Acquire(ctx, v.acquireOptions()...)
+	grants, err := locks.Acquire(ctx, w.nestedOptions(v, locks.Owner())...)
 	if err != nil {
 		w.failed(op, call.Operation, err)
 		return nil

@@ -23,6 +23,8 @@ type worker struct {
 	released *client.Grant
 	// shared is the handle that the worker shares with the others of its burst, or nil.
 	shared *client.Lock
+	// acquired, if not nil, tells the burst that the worker has its grant.
+	acquired func()
 	// old is the last lease that the worker has asked for, unless it has passed the secret on.
 	old leaseUse
 	// redis is nil until a step needs it.

@@ -40,6 +40,7 @@ type Inside struct {
 //   - [client.ErrTimeout]: ctx ended.
 //   - [client.ErrUnavailable] with [client.ReasonCompacted]: this process was cut off for so long that it cannot know
 //     whether the others have begun.
+//   - [client.ErrLost]: this participant lost its place while waiting, for example in an outage.
 //   - [client.ErrInvalid]: n is less than 1.
 //   - Any error of [client.Lock.Acquire] and [client.Client.Watch].
 func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) (*Inside, error) {
@@ -85,10 +86,17 @@ func (d Double) enter(ctx context.Context, in *Inside, c *client.Cluster, s *cli
 			if err != nil {
 				return err
 			}
+			backend.Of(c).EndOnJeopardy(in.grant)
+			context.AfterFunc(in.grant.Context(), stop)
 		}
-		if in.present[in.grant.Token()] && len(in.present) >= d.n {
+		if in.present[in.grant.Token()] && len(in.present) >= d.n && in.grant.Held() {
 			return nil
 		}
+	}
+	if ctx.Err() == nil && in.grant != nil {
+		lost := context.Cause(in.grant.Context())
+		_ = in.grant.Release(listen) // listen has ended, so the release continues in the background
+		return lost
 	}
 	return errors.Join(ended(ctx), in.withdraw(ctx))
 }
@@ -112,7 +120,7 @@ func (in *Inside) Grant() *client.Grant { return in.grant }
 //   - [client.ErrTimeout]: ctx ended.
 //   - Any error of [client.Grant.Release] and [client.Client.Watch].
 func (in *Inside) Leave(ctx context.Context) error {
-	if err := in.grant.Release(ctx); err != nil && !errors.Is(err, client.ReasonNotHeld) {
+	if err := in.grant.Release(ctx); err != nil && !errors.Is(err, client.ErrLost) {
 		return err
 	}
 	// Leave does not wait for participants of the next round.

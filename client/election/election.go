@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // Election is an election for one role, which one candidate at a time has.
@@ -35,6 +36,7 @@ func (e *Election) Campaign(ctx context.Context, proclamation []byte) (*Term, er
 	if err != nil {
 		return nil, err
 	}
+	backend.Of(grant.Session().Cluster()).EndOnJeopardy(grant)
 	t := &Term{grant}
 	if err := t.Proclaim(ctx, proclamation); err != nil {
 		return nil, errors.Join(err, t.Resign(context.WithoutCancel(ctx)))
@@ -58,7 +60,8 @@ func (t *Term) Proclaim(ctx context.Context, proclamation []byte) error {
 // Resign ends the term, and the next candidate leads. It returns the same errors as client.Grant.Release.
 func (t *Term) Resign(ctx context.Context) error { return t.grant.Release(ctx) }
 
-// Context returns a context that ends when this process can no longer be sure that it leads.
+// Context returns a context that ends when this process can no longer be sure that it leads. The term
+// is then over, even if the session recovers. The next candidate leads after Resign, or after the stop margin.
 func (t *Term) Context() context.Context { return t.grant.Context() }
 
 // Grant returns the grant of the election's lock, with its token, floor and validity.

@@ -63,7 +63,7 @@ func term(ctx context.Context, grant *client.Grant, name []byte, lead func(conte
 	held := grant.Context()
 	defer context.AfterFunc(held, func() { cancel(context.Cause(held)) })()
 	err = lead(leading)
-	if leading.Err() != nil {
+	if leading.Err() != nil || !grant.Held() {
 		return false, nil
 	}
 	return true, err

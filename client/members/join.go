@@ -57,13 +57,11 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 	if err != nil {
 		return nil, err
 	}
-	release := func() { _ = grant.Release(context.WithoutCancel(ctx)) } // the grant ends with its session at the latest
 	m, err := Enter(ctx, c, grant, data)
 	if err != nil {
-		release()
+		_ = grant.Release(context.WithoutCancel(ctx)) // the grant ends with its session at the latest
 		return nil, err
 	}
-	context.AfterFunc(m.valid, release) // a session can recover from jeopardy, but this member has stopped by then
 	return m, nil
 }
 

@@ -113,7 +113,6 @@ const (
 	ClientBeatOvertookEvents
 	ClientHoldRanOut
 	ClientGrantWaitedForValidity
-	ClientReenteredWhatItReleases
 	ClientHeardOfTheEndFirst
 	ClientAskedWhatRemains
 	ClientTookBackWhatNobodyHeard
@@ -137,7 +136,7 @@ const (
 	ClientFollowedAConversion
 	ClientYielded
 	ClientYieldedTooSlowly
-	ClientAcquiredWhatItLetsGo
+	ClientAwaitedItsOwner
 	ClientResponseBehindACancellation
 	ClientGrantBehindATimeout
 	ClientFoundARevocation
@@ -291,7 +290,6 @@ var markNames = [lastMark]string{
 	ClientBeatOvertookEvents:          "client: the answer to a heartbeat overtook earlier events",
 	ClientHoldRanOut:                  "client: a grant lost its validity because its hold had ended",
 	ClientGrantWaitedForValidity:      "client: a grant arrived while its session was not valid",
-	ClientReenteredWhatItReleases:     "client: an acquire overtook the release of the same grant",
 	ClientHeardOfTheEndFirst:          "client: a grant had ended when the client learned of it from the state",
 	ClientAskedWhatRemains:            "client: a client had to ask for the remaining time of a hold",
 	ClientTookBackWhatNobodyHeard:     "client: a request was withdrawn before any node had received it",
@@ -319,7 +317,7 @@ var markNames = [lastMark]string{
 	ClientResponseBehindACancellation: "client: the answer to a request arrived after the client had withdrawn it",
 	ClientGrantBehindATimeout:         "client: a grant arrived after its caller had stopped waiting for the cancellation",
 	ClientRevokedWhileItConverts:      "client: a grant was revoked during its conversion",
-	ClientAcquiredWhatItLetsGo:        "client: an acquire was repeated because an earlier grant of its owner had not ended yet",
+	ClientAwaitedItsOwner:             "client: an acquire waited for its owner's previous release or withdrawal",
 	FenceRejectedThePast:              "client/fence: a guard rejected a write with an old token",
 
 	DiskSegmentEndedLate:         "disk: a node crashed after a segment was full and before this was recorded",

@@ -59,14 +59,15 @@ func (d *Demo) deadlock(ctx context.Context) error {
 			arrive := sync.OnceFunc(first.Done)
 			defer arrive()
 			errs[i] = d.as(ctx, persona("billing", "pay", i+1, "transfer"), func(s *client.Session) error {
-				owner := client.WithOwner(d.Client.NewOwner())
-				if _, err := s.Lock(accounts[i], owner).Acquire(ctx); err != nil {
+				from, err := s.Lock(accounts[i]).Acquire(ctx)
+				if err != nil {
 					return err
 				}
 				arrive()
 				first.Wait()
 				work(ctx, time.Second)
-				return hold(ctx, s.Lock(accounts[1-i], owner, client.WithWait(ttl)), time.Second) // the rules may not detect deadlocks
+				to := s.Lock(accounts[1-i], client.Within(from), client.WithWait(ttl)) // the rules may not detect deadlocks
+				return hold(ctx, to, time.Second)
 			})
 		})
 	}

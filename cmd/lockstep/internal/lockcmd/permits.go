@@ -45,6 +45,7 @@ func permitNumbers(
 	if f.delay > 0 {
 		options = append(options, client.WithLockDelay(f.delay))
 	}
+	taker := &numberTaker{cluster: c, innermost: all, options: options}
 	byPath := map[string]string{}
 	for _, l := range locks {
 		l = f.withDefaults(l)
@@ -62,7 +63,7 @@ func permitNumbers(
 			done = showProgress(out, cli.EndTimeout,
 				"waiting for the number of a permit, which an earlier holder still has: lockstep locks "+prose.ShellQuote(l.Path))
 		}
-		numbers, err := takeNumbers(ctx, c, all.Session(), l, options)
+		numbers, err := taker.take(ctx, l)
 		done()
 		if err != nil {
 			return nil, fmt.Errorf("take a number for a permit of %s: %w", l.Path, err)
@@ -72,13 +73,18 @@ func permitNumbers(
 	return byPath, nil
 }
 
-// takeNumbers takes the lowest free numbers. There are enough for all who hold permits, unless a permit was broken: its
-// holder keeps the number until it has stopped, or its session has expired. So takeNumbers tries again until ctx ends.
-func takeNumbers(
-	ctx context.Context, c *client.Cluster, session *client.Session, l client.LockRequest, options []client.LockOption,
-) ([]string, error) {
+// numberTaker acquires permit numbers, each request nested in the previous one.
+type numberTaker struct {
+	cluster   *client.Cluster
+	innermost *client.Grants
+	options   []client.LockOption
+}
+
+// take takes the lowest free numbers. There are enough for all who hold permits, unless a permit was broken: its
+// holder keeps the number until it has stopped, or its session has expired. So take tries again until ctx ends.
+func (t *numberTaker) take(ctx context.Context, l client.LockRequest) ([]string, error) {
 	for pause := numberBackoff; ; pause = min(2*pause, time.Second) {
-		numbers, err := tryNumbers(context.WithoutCancel(ctx), c, session, l, options)
+		numbers, err := t.try(context.WithoutCancel(ctx), l)
 		if !isTaken(err) && !errors.Is(err, client.ReasonMoving) { // the move gives up, because the permit is held
 			return numbers, err
 		}
@@ -88,11 +94,9 @@ func takeNumbers(
 	}
 }
 
-func tryNumbers(
-	ctx context.Context, c *client.Cluster, session *client.Session, l client.LockRequest, options []client.LockOption,
-) ([]string, error) {
+func (t *numberTaker) try(ctx context.Context, l client.LockRequest) ([]string, error) {
 	taken := map[string]bool{}
-	for n, err := range c.ListLocks(ctx, l.Path+strings.TrimSuffix(permitDir, "/")).All() {
+	for n, err := range t.cluster.ListLocks(ctx, l.Path+strings.TrimSuffix(permitDir, "/")).All() {
 		if err != nil {
 			return nil, err
 		}
@@ -112,9 +116,13 @@ func tryNumbers(
 		return nil, &client.Error{Err: client.ErrHeld}
 	}
 	// With the permit's owner, this request is served before requests for a parent path that wait for the permit.
-	_, err := session.Locks(wanted, append(options, client.WithOwner(lockOwner))...).Acquire(ctx, client.WithWait(0))
+	locks := t.innermost.Session().Locks(wanted, t.options...)
+	grants, err := locks.Acquire(ctx, client.Within(t.innermost), client.WithWait(0))
+	if err == nil {
+		t.innermost = grants
+	}
 	if errors.Is(err, client.ReasonOrder) { // that owner holds a later path
-		_, err = session.Locks(wanted, options...).Acquire(ctx, client.WithWait(0))
+		_, err = locks.TryAcquire(ctx)
 	}
 	return numbers, err
 }

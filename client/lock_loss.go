@@ -1,0 +1,137 @@
+package client
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/client/validity"
+	"lockstep/internal/testprobe"
+)
+
+// holdsPerMargin limits the stop margin of a short hold to a fraction of its length.
+const holdsPerMargin = 6
+
+// holdSpan returns the validity of a hold that had some time remaining after the reading from. In
+// the default session, it ends a stop margin early.
+func (h *held) holdSpan(from validity.Reading, remaining time.Duration) validity.Span {
+	length := validity.HoldLength(remaining)
+	if h.session.isDefault {
+		length -= min(h.session.Grace(), remaining/holdsPerMargin)
+	}
+	return validity.Since(from, length)
+}
+
+// checkLocked returns nil while the grant is valid, and otherwise a loss or a jeopardy error.
+// Everything that tells the application about validity calls it, which makes a reported loss final.
+func (h *held) checkLocked(now validity.Reading) error {
+	if h.endCause != nil || h.remainingLocked(now) > 0 {
+		return h.endCause
+	}
+	s := h.session
+	why, recoverable := h.lost("no heartbeat was acknowledged in time"), !h.endsOnJeopardy
+	switch {
+	case s.ending:
+		why.Detail, why.Reason = "the session is being ended", ReasonReleased
+		if s.isDefault {
+			why.Reason = ReasonClosed
+		}
+		h.invalidateLocked(why)
+		return why
+	case h.capped && h.hold.Remaining(now) <= 0:
+		testprobe.Reached(testprobe.ClientHoldRanOut)
+		why.Detail = "the hold has ended"
+		recoverable = recoverable && h.extensions > 0
+	default:
+		why.Cause = s.Rejection()
+	}
+	if recoverable {
+		why.Err, why.Reason = ErrUnavailable, ReasonJeopardy
+		h.invalidateLocked(why)
+	} else {
+		h.endValidityLocked(why)
+	}
+	return why
+}
+
+// loss returns why the grant was lost before its release, or nil. Jeopardy is not a loss.
+func (g *Grant) loss() error {
+	g.session.mu.Lock()
+	defer g.session.mu.Unlock()
+	return g.lossLocked()
+}
+
+func (g *Grant) lossLocked() error {
+	if g.detached {
+		return g.lost
+	}
+	if err := g.held.checkLocked(g.session.cluster.now()); errors.Is(err, ErrLost) {
+		return err
+	}
+	return nil
+}
+
+// endValidityLocked ends the grant's validity permanently, and starts the stop margin of any work
+// under it. Acquires that are waiting for the grant to become valid fail with why.
+func (h *held) endValidityLocked(why error) {
+	h.endCause = cmp.Or(h.endCause, why)
+	h.invalidateLocked(why)
+	s := h.session
+	s.wakeLocked()
+	if len(h.handles) == 0 || h.margin != nil || errors.Is(s.cause, ReasonClosed) {
+		return
+	}
+	margin := s.Grace()
+	if !h.revoked {
+		margin += h.handles[0].lock.options.delay // the service applies no lock delay after a release
+	}
+	h.margin = s.cluster.mono().AfterFunc(margin, h.endMargin)
+}
+
+// endMargin gives up a lost grant that the application has not released within its stop margin.
+func (h *held) endMargin() {
+	h.session.mu.Lock()
+	defer h.session.mu.Unlock()
+	for _, g := range slices.Clone(h.handles) {
+		// Other grants are lost only when the service is ending them. Persistent ones outlive a loss.
+		if h.endsOnJeopardy && h.releasableLocked() && !g.lock.options.persistent {
+			g.releaseLocked(nil)
+		} else {
+			g.detachLocked()
+		}
+	}
+}
+
+// warnIfDropped returns a handle on the same acquisition that the session does not reference, and
+// logs a warning if that handle is garbage-collected while the lock is held.
+func (g *Grant) warnIfDropped() *Grant {
+	log := g.session.cluster.deps.droppedLog
+	if log == nil || g.lock.options.yield.do != nil { // a yield function still receives the grant
+		return g
+	}
+	const maxFrames = 8
+	callers := make([]uintptr, maxFrames)
+	callers = callers[:runtime.Callers(1, callers)]
+	handle := new(*g)
+	runtime.AddCleanup(handle, func(g *Grant) {
+		if !g.over() {
+			log.Warn("lockstep: a grant was dropped without Release; the lock stays held until the client is closed",
+				"path", g.Path(), "acquired_at", callSite(callers))
+		}
+	}, g)
+	return handle
+}
+
+// callSite returns the position of the first caller outside this package and its recipes.
+func callSite(callers []uintptr) string {
+	for frames := runtime.CallersFrames(callers); ; {
+		f, more := frames.Next()
+		if !more || !strings.HasPrefix(f.Function, "lockstep/client.") && !strings.HasPrefix(f.Function, "lockstep/client/") {
+			return fmt.Sprintf("%s:%d", f.File, f.Line)
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+)
+
+// sendOrder makes requests for a path reach the service's queue in call order. Retries can reorder
+// requests that are in flight together, so each is sent once the previous one is queued or decided.
+type sendOrder struct {
+	// mu may be acquired while Session.mu is held.
+	mu    sync.Mutex
+	last  uint64
+	lines map[string]*line
+}
+
+// line holds the calls for one path that the service has not queued yet.
+type line struct {
+	// turns is ordered by number, and never empty.
+	turns []*turn
+	// responses counts the responses to the line's requests.
+	responses uint64
+	// moving is the last response if it was a rejection with ReasonMoving.
+	moving error
+}
+
+// turn is a call's place in the lines of its paths.
+type turn struct {
+	order  *sendOrder
+	number uint64
+	paths  []string
+	// wake is signaled when the turn reaches the front of a line. It is nil until the call has to wait.
+	wake chan struct{}
+}
+
+func (o *sendOrder) join(paths []string) *turn {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.lines == nil {
+		o.lines = make(map[string]*line)
+	}
+	o.last++
+	t := &turn{order: o, number: o.last, paths: paths}
+	t.insertLocked()
+	return t
+}
+
+func (l *line) search(t *turn) (index int, found bool) {
+	return slices.BinarySearchFunc(l.turns, t, func(a, b *turn) int { return cmp.Compare(a.number, b.number) })
+}
+
+func (t *turn) insertLocked() {
+	for _, path := range t.paths {
+		l := t.order.lines[path]
+		if l == nil {
+			l = new(line)
+			t.order.lines[path] = l
+		}
+		if i, found := l.search(t); !found {
+			l.turns = slices.Insert(l.turns, i, t)
+		}
+	}
+}
+
+// responded records a response to the call, with nil if it was queued or granted. After an error
+// the call keeps or regains its place until it leaves, because it may retry.
+func (t *turn) responded(err error) {
+	t.order.mu.Lock()
+	defer t.order.mu.Unlock()
+	t.insertLocked()
+	for _, path := range t.paths {
+		l := t.order.lines[path]
+		l.responses++
+		l.moving = nil
+		if errors.Is(err, ReasonMoving) {
+			l.moving = err
+		}
+	}
+	if err == nil {
+		t.removeLocked()
+	}
+}
+
+func (t *turn) leave() {
+	t.order.mu.Lock()
+	defer t.order.mu.Unlock()
+	t.removeLocked()
+}
+
+func (t *turn) removeLocked() {
+	for _, path := range t.paths {
+		l := t.order.lines[path]
+		if l == nil {
+			continue
+		}
+		if i, found := l.search(t); found {
+			l.turns = slices.Delete(l.turns, i, i+1)
+		}
+		if len(l.turns) == 0 {
+			delete(t.order.lines, path)
+			continue
+		}
+		select {
+		case l.turns[0].wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// blockedBy returns a copy of a line in which another call is ahead, if there is one.
+func (t *turn) blockedBy() (_ line, blocked bool) {
+	t.order.mu.Lock()
+	defer t.order.mu.Unlock()
+	for _, path := range t.paths {
+		if l := t.order.lines[path]; l != nil && l.turns[0].number < t.number {
+			if t.wake == nil {
+				t.wake = make(chan struct{}, 1)
+			}
+			return *l, true
+		}
+	}
+	return line{}, false
+}
+
+// await returns nil when the call may send its request. If a move or an outage holds up the calls
+// ahead, it fails the way that the request would have.
+func (t *turn) await(ctx context.Context, c *Cluster, wait time.Duration) error {
+	l, blocked := t.blockedBy()
+	if !blocked {
+		return nil
+	}
+	ticker := c.mono().NewTicker(sweepInterval)
+	defer ticker.Stop()
+	path := t.paths[0]
+	responses, progressAt := l.responses, c.mono().Now()
+	for ; blocked; l, blocked = t.blockedBy() {
+		if err := cmp.Or(l.moving, c.rejectInOutage(ctx, path, wait)); err != nil {
+			return err
+		}
+		if l.responses != responses {
+			responses, progressAt = l.responses, c.mono().Now()
+		}
+		if timeout := c.cfg.RequestTimeout; timeout > 0 && c.mono().Since(progressAt) >= timeout {
+			return &Error{Op: "acquire", Path: path, Err: ErrUnavailable, Detail: "no response to an earlier request for this lock"}
+		}
+		select {
+		case <-t.wake:
+		case <-ticker.Chan():
+		case <-ctx.Done():
+			return notSent(ctx, "acquire", path, ErrTimeout)
+		}
+	}
+	return nil
+}

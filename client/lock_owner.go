@@ -1,0 +1,251 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/testprobe"
+)
+
+// Parent is a [*Grant] or [*Grants] in which a request can nest. See [Within].
+type Parent interface{ all() []*Grant }
+
+func (g *Grant) all() []*Grant {
+	if g == nil {
+		return nil
+	}
+	return []*Grant{g}
+}
+
+func (g *Grants) all() []*Grant {
+	if g == nil {
+		return nil
+	}
+	return g.grants
+}
+
+// Within nests a request in an outer grant. Both then have the same owner, so the request can lock
+// paths below the outer one, and the service detects deadlocks that involve either. Without
+// Within, or with nil, every request is independent.
+//
+// A grant has at most one child at a time, waiting or held. Nest deeper calls in the innermost
+// grant. Grants may be released in any order, and each is lost on its own.
+//
+// The request fails at once with:
+//   - [ErrInvalid] and [ReasonSecondChild] if outer already has a child.
+//   - [ErrHeld] and [ReasonDeadlock] if an enclosing grant has the same path. See [Reentrant].
+//   - [ErrLost] if outer is lost.
+//   - [ErrInvalid] if outer was released, or belongs to another client or another session of the cluster.
+//   - [ErrInvalid] and [ReasonCrossShard] if it would wait without a limit in another cluster.
+func Within(outer Parent) LockOption {
+	return func(o *lockOptions) {
+		if outer != nil {
+			o.within = outer.all()
+		}
+	}
+}
+
+// Reentrant lets a single-lock request with [Within] share an enclosing grant of the same path, if
+// that grant's mode or permits cover the request. The lock is held until both are released. A shared
+// request inside a shared grant does not need this option. Without Within it has no effect.
+func Reentrant() LockOption { return func(o *lockOptions) { o.reentrant = true } }
+
+// stack is a chain of nested calls, the outermost first. It may span clusters.
+type stack struct {
+	// mu is acquired before Session.mu.
+	mu    sync.Mutex
+	calls []*lockCall
+}
+
+// lockCall is one call of Acquire, across its retries in any session or cluster.
+type lockCall struct {
+	stack *stack
+	// enclosing holds the stack's grants as of the start of the call. It is cleared on return.
+	enclosing []*Grant
+	turn      *turn
+
+	// Guarded by stack.mu.
+	returned bool
+	grants   []*Grant
+}
+
+// beginCall reserves the outer grant's child slot and a place in the send order. The caller must call finish.
+func beginCall(c *Cluster, order *sendOrder, o *lockOptions, paths ...string) (*lockCall, error) {
+	call := new(lockCall)
+	if len(o.within) == 0 {
+		call.stack = &stack{calls: []*lockCall{call}}
+	} else if err := call.nest(c, o.within); err != nil {
+		err.Op, err.Path = "acquire", paths[0]
+		return nil, err
+	}
+	if call.reenters(paths[0]) {
+		paths = nil // reentry does not queue
+	}
+	call.turn = order.join(paths)
+	return call, nil
+}
+
+// nest pushes the call onto the stack of the outer grants, which come from one request.
+func (call *lockCall) nest(c *Cluster, outer []*Grant) *Error {
+	if other := outer[0].session.cluster; other != c && (c.standalone || !c.sameClient(other)) {
+		return &Error{Err: ErrInvalid, Detail: "the outer grant belongs to another client"}
+	}
+	for _, g := range outer {
+		if err := g.loss(); err != nil {
+			return outerLost(g, err)
+		}
+	}
+	parent := outer[0].call
+	st := parent.stack
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.calls = slices.DeleteFunc(st.calls, func(c *lockCall) bool { return c.returned && !slices.ContainsFunc(c.grants, (*Grant).inUse) })
+	if !slices.ContainsFunc(outer, (*Grant).inUse) {
+		return &Error{Err: ErrInvalid, Detail: fmt.Sprintf("the outer grant of %s was released", outer[0].Path())}
+	}
+	if st.calls[len(st.calls)-1] != parent {
+		return &Error{Err: ErrInvalid, Reason: ReasonSecondChild, Detail: fmt.Sprintf(
+			"another call is waiting or holding a lock within %s: nest in the innermost grant, "+
+				"acquire the locks in one request (Session.Locks), or make independent calls without Within", outer[0].Path())}
+	}
+	for _, earlier := range st.calls {
+		call.enclosing = append(call.enclosing, earlier.grants...)
+	}
+	call.stack, st.calls = st, append(st.calls, call)
+	return nil
+}
+
+func outerLost(g *Grant, why error) *Error {
+	return &Error{Op: "acquire", Path: g.Path(), Err: ErrLost, Detail: "the outer grant is no longer held", Cause: why}
+}
+
+// finish records the call's grants. It has none if it failed.
+func (call *lockCall) finish(grants []*Grant) {
+	call.turn.leave()
+	call.stack.mu.Lock()
+	defer call.stack.mu.Unlock()
+	call.returned, call.grants = true, grants
+	call.enclosing = nil
+}
+
+// reenters reports whether an enclosing grant has the path, so that the call cannot wait for it.
+func (call *lockCall) reenters(path string) bool {
+	return slices.ContainsFunc(call.enclosing, func(g *Grant) bool { return g.Path() == path && g.inUse() })
+}
+
+// outerIn returns an enclosing grant in a cluster, or nil.
+func (call *lockCall) outerIn(c *Cluster) *Grant {
+	for _, g := range call.enclosing {
+		if g.session.cluster == c && g.inUse() {
+			return g
+		}
+	}
+	return nil
+}
+
+// inUse reports whether the application may still be working under the grant.
+func (g *Grant) inUse() bool {
+	g.session.mu.Lock()
+	defer g.session.mu.Unlock()
+	return !g.detached
+}
+
+// ownerCounts counts something per owner. It has no zero entries.
+type ownerCounts map[OwnerID]int
+
+func (c ownerCounts) decrement(owner OwnerID) {
+	c[owner]--
+	if c[owner] == 0 {
+		delete(c, owner)
+	}
+}
+
+// chooseOwnerLocked sets the request's owner. Only a nested request gets one that is in use.
+func (a *acquire) chooseOwnerLocked(o *lockOptions) error {
+	s := a.session
+	for _, g := range a.caller.enclosing {
+		if g.session != s || g.detached {
+			continue
+		}
+		a.msg.Owner = uint64(g.Owner())
+		if slices.ContainsFunc(a.parts, func(p part) bool { return p.lock.path == g.Path() }) {
+			return a.reenterLocked(g, o)
+		}
+	}
+	if a.owner() != 0 {
+		return nil
+	}
+	// A handle keeps its owner when it can, because deadlock schemes compare the owner's age.
+	a.msg.Owner = uint64(a.parts[0].lock.owner)
+	switch inUse := s.grants.users[a.owner()] > 0; {
+	case o.owner != 0 && inUse:
+		return &Error{Op: a.op, Path: a.path, Err: ErrInvalid, Detail: fmt.Sprintf(
+			"owner %d is already waiting for or holding a lock: to nest this call, pass Within with the outer grant", o.owner)}
+	case o.owner == 0 && (inUse || !a.ownerIdleLocked()):
+		a.msg.Owner = uint64(s.cluster.newOwner())
+	}
+	return nil
+}
+
+// reenterLocked makes the request share an enclosing grant of its path, if the options allow that.
+func (a *acquire) reenterLocked(g *Grant, o *lockOptions) error {
+	if why := g.held.endCause; why != nil {
+		return outerLost(g, why)
+	}
+	info := g.held.info
+	covers := info.Mode.Covers(o.mode)
+	if info.Mode == ModePermit || o.mode == ModePermit {
+		covers = o.of == g.lock.options.of && o.permits <= info.Permits
+	}
+	var advice string
+	switch {
+	case len(a.parts) > 1:
+		advice = "leave it out of this request"
+	case !covers:
+		advice = "acquire it there with the mode or permits that both calls need"
+	case !o.reentrant && (info.Mode != ModeShared || o.mode != ModeShared):
+		advice = "pass Reentrant to share its grant"
+	default:
+		a.msg.Mode, a.msg.Permits = lockstepv1.Mode(info.Mode), info.Permits
+		return nil
+	}
+	return &Error{
+		Op: a.op, Path: a.path, Err: ErrHeld, Reason: ReasonDeadlock, Detail: fmt.Sprintf("an enclosing call holds %s: %s", g.Path(), advice),
+	}
+}
+
+// ownerIdleLocked reports whether the request can neither collide with an earlier request of its
+// owner, nor reenter a grant that this process has given up.
+func (a *acquire) ownerIdleLocked() bool {
+	grants := &a.session.grants
+	return grants.inFlight[a.owner()] == 0 && !slices.ContainsFunc(a.parts, func(p part) bool {
+		h := grants.at(a.owner(), p.lock.path)
+		return h != nil && len(h.handles) == 0
+	})
+}
+
+// awaitIdleOwnerLocked waits for the owner's releases and withdrawals that continue in the background.
+func (a *acquire) awaitIdleOwnerLocked(ctx context.Context) error {
+	s, limited := a.session, ctx
+	if timeout := s.cluster.cfg.RequestTimeout; timeout > 0 && !a.ownerIdleLocked() {
+		var cancel context.CancelFunc
+		limited, cancel = s.cluster.withTimeout(ctx, timeout)
+		defer cancel()
+	}
+	for {
+		if err := s.closedLocked(a.op, a.path); err != nil || a.ownerIdleLocked() {
+			return err
+		}
+		testprobe.Reached(testprobe.ClientAwaitedItsOwner)
+		if s.waitLocked(limited) {
+			continue
+		}
+		if ctx.Err() != nil {
+			return notSent(ctx, a.op, a.path, ErrTimeout)
+		}
+		return &Error{Op: a.op, Path: a.path, Err: ErrUnavailable, Detail: "the owner's previous release or withdrawal is still unconfirmed"}
+	}
+}
