@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,12 +18,15 @@ import (
 // Lease is a handle on locks that belong to whoever knows a secret. A lease needs no session and no heartbeats, and outlives its
 // client. It ends when it is released, or when its TTL is over. The methods are safe for concurrent use.
 //
-// A handle does not notice a release through another handle. So stop the work before you pass the secret on.
+// A handle does not notice a release or an adoption through another handle. So stop the work before you
+// pass the secret on, and let the receiver call [Client.AdoptLease].
 type Lease struct {
 	// client searches for the lease's cluster. It is nil if that is known from the start.
 	client *Client
 	now    func() validity.Reading
 	secret string
+	// adopter is the random ID of a handle from AdoptLease, and otherwise 0.
+	adopter uint64
 	// cluster is the cluster that has the lease, or nil while that is unknown.
 	cluster atomic.Pointer[Cluster]
 	// stray is set if the cluster has rejected the request without a receipt, and an earlier copy may still arrive.
@@ -33,7 +37,7 @@ type Lease struct {
 	mu     sync.Mutex
 	grants []GrantInfo
 	span   validity.Span
-	// over is set once the handle has sent a release, or has heard of the end.
+	// over is set once the handle has sent a release, or has heard of the end or of another adopter.
 	over bool
 }
 
@@ -53,7 +57,27 @@ func (c *Cluster) Lease(secret string) *Lease {
 	return l
 }
 
-// Secret returns the string with which anybody can extend and release the lease, also over HTTP.
+// AdoptLease takes over the lease with a secret, and extends it like [Lease.Extend]. Only one call
+// succeeds for each lease, so a job that is delivered twice gets one worker. Afterward, only the
+// returned handle can extend or release the lease. Nothing extends it in the background.
+//
+// Errors:
+//   - [ErrHeld] with [ReasonAdopted]: another call has adopted the lease.
+//   - [ErrInvalid]: the lease has no TTL, so it would outlive its adopter.
+//   - Any other error of [Lease.Extend]. After [ErrOutcomeUnknown], the lease may be unusable until it expires.
+func (c *Client) AdoptLease(ctx context.Context, secret string, ttl time.Duration) (*Lease, error) {
+	var random [8]byte
+	c.home.rng.fill(random[:])
+	l := c.Lease(secret)
+	l.adopter = max(binary.BigEndian.Uint64(random[:]), 1)
+	if err := l.extend(ctx, "adopt", ttl); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// Secret returns the string with which any process can adopt, extend and release the lease, also over
+// HTTP. Once the lease is adopted, the secret alone is not enough.
 func (l *Lease) Secret() string { return l.secret }
 
 // String names the first lock and its token, so that logs never get the secret.
@@ -106,14 +130,19 @@ func (l *Lease) HeldUntil() time.Time {
 // Errors:
 //   - [ErrLost]: the lease has ended.
 //   - [ErrHeld] with [ReasonRevoked]: the lease is being revoked, and must be released.
+//   - [ErrHeld] with [ReasonAdopted]: another handle has adopted the lease. This one is no longer held.
 //   - [ErrUnavailable]: no leader answered in time. With [ErrOutcomeUnknown], the lease may have been extended.
 //   - [ErrNotPermitted]: the client lacks the permission to acquire the locks.
 //   - [ErrInvalid]: ttl or the secret is invalid.
 func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
-	q := leaseQuery("extend", l.first().Path)
+	return l.extend(ctx, "extend", ttl)
+}
+
+func (l *Lease) extend(ctx context.Context, op string, ttl time.Duration) error {
+	q := leaseQuery(op, l.first().Path)
 	q.frame.Body = &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{
 		// Long after the end, a late copy of the request may have begun another lease with this secret. That one has another token.
-		Secret: []byte(l.secret), Token: uint64(l.Token()), HoldNs: int64(ttl),
+		Secret: []byte(l.secret), Token: uint64(l.Token()), HoldNs: int64(ttl), Adopter: l.adopter,
 	}}
 	_, err := l.learn(ctx, q)
 	if err == nil && !l.Held() {
@@ -127,6 +156,7 @@ func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 // Errors:
 //   - [ErrUnavailable]: no leader answered in time. Retry: a repeated release succeeds for 30 seconds.
 //   - [ErrLost]: the lease had ended in another way, or long ago.
+//   - [ErrHeld] with [ReasonAdopted]: another handle has adopted the lease, and keeps it.
 func (l *Lease) Release(ctx context.Context) error {
 	if checkString("the secret", l.secret) != "" {
 		return errSecret("release")
@@ -138,7 +168,7 @@ func (l *Lease) Release(ctx context.Context) error {
 // beginRelease ends the validity, and returns the release.
 func (l *Lease) beginRelease() *query {
 	q := leaseQuery("release", l.first().Path)
-	q.frame.Body = &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: []byte(l.secret)}}
+	q.frame.Body = &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: []byte(l.secret), Adopter: l.adopter}}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.over = true
@@ -167,7 +197,7 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil || response.GetWaiter() != 0 {
-		l.over = l.over || errors.Is(err, ErrLost) && len(l.grants) > 0
+		l.over = l.over || errors.Is(err, ReasonAdopted) || errors.Is(err, ErrLost) && len(l.grants) > 0
 		return err == nil, err
 	}
 	l.grants = append(l.grants[:0], grantInfo(response.GetGrant()))

@@ -42,6 +42,27 @@ func TestALeaseBelongsToWhoeverKnowsItsSecret(t *testing.T) {
 	})
 }
 
+func TestALeaseHasOneAdopter(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		ctx := t.Context()
+		producer, err := h.client.AcquireLease(ctx, client.LeaseRequest{Path: "/job"})
+		require.NoError(t, err)
+		adopted, err := h.client.AdoptLease(ctx, producer.Secret(), 0)
+		require.NoError(t, err)
+		assert.Equal(t, producer.Token(), adopted.Token())
+		assert.True(t, adopted.Held())
+
+		_, err = h.client.AdoptLease(ctx, producer.Secret(), 0)
+		require.ErrorIs(t, err, client.ErrHeld)
+		require.ErrorIs(t, err, client.ReasonAdopted)
+		require.ErrorIs(t, producer.Extend(ctx, 0), client.ReasonAdopted)
+		assert.False(t, producer.Held())
+		require.ErrorIs(t, producer.Release(ctx), client.ReasonAdopted)
+		require.NoError(t, adopted.Extend(ctx, 0))
+		require.NoError(t, adopted.Release(ctx))
+	})
+}
+
 func TestTheValidityOfALeaseCountsFromTheSending(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		h.delay(time.Millisecond, 200*time.Millisecond)

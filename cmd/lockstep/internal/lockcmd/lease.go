@@ -172,7 +172,7 @@ func (h handle) extend(ctx context.Context, lease *client.Lease, ttl time.Durati
 	return nil
 }
 
-// withLease connects to the handle's cluster, calls do, and reports a lost or revoked lease.
+// withLease connects to the handle's cluster, calls do, and reports a lost, adopted or revoked lease.
 func (h handle) withLease(ctx context.Context, conn *cli.Connector, out cli.Output, do func(context.Context, *client.Lease) error) error {
 	err := conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
 		if h.Cluster != c.Home().Name() {
@@ -190,6 +190,8 @@ func (h handle) withLease(ctx context.Context, conn *cli.Connector, out cli.Outp
 	switch {
 	case errors.Is(err, client.ReasonRevoked):
 		out.Notef("%s is being revoked and cannot be renewed: stop the work, then run lockstep release", paths)
+	case errors.Is(err, client.ReasonAdopted):
+		out.Notef("%s is no longer held with this handle: another process has adopted the lease", paths)
 	case errors.Is(err, client.ErrLost):
 		out.Notef("%s is no longer held with this handle: the lease expired, was released or revoked, "+
 			"or the cluster was restored from a backup; see lockstep history", paths)
