@@ -14,7 +14,7 @@ var cachesNeedAProof = newRule("CachesNeedAProof")
 type caches struct {
 	// reads holds the running reads by the number of their operation.
 	reads map[uint64]cachedRead
-	// confirmed is when it sent the last request that a node has confirmed. loaded says the same of the listings of each path.
+	// confirmed is when it sent the last request that a node has confirmed. loaded says the same of the reads of each path.
 	confirmed instant
 	loaded    map[string]instant
 	// leases holds its shared leases by their secrets.
@@ -61,6 +61,9 @@ func (c *client) watching() *decoder {
 
 func (c *caches) responded(a *attempt, f *lockstepv1.NodeFrame) {
 	if path := a.frame.GetListLocks().GetPrefix(); f.GetLockList().GetInfo().GetLinearizable() {
+		c.loaded[path] = max(c.loaded[path], a.sent)
+	}
+	if path := a.frame.GetGetLock().GetPath(); f.GetLockInfo().GetInfo().GetLinearizable() {
 		c.loaded[path] = max(c.loaded[path], a.sent)
 	}
 	if q := a.frame.GetAcquireLease(); q.GetMode() == lockstepv1.Mode_MODE_SHARED && f.GetLeased().GetGrant() != nil {
