@@ -2,7 +2,20 @@
 // The code of the worker thread becomes a string: a file of its own would be missing in the bundle of a program.
 
 import { readFileSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { buildSync } from "esbuild";
+
+/** Type imports count too, which esbuild would not report. */
+function rejectImportCycles(file, importers = [], checked = new Set()) {
+  if (importers.includes(file)) throw new Error(`import cycle: ${[...importers, file].join(" -> ")}`);
+  if (checked.has(file)) return;
+  checked.add(file);
+  for (const [, name] of readFileSync(file, "utf8").matchAll(/"(\.\.?\/[^"]+)\.js"/g)) {
+    rejectImportCycles(join(dirname(file), `${name}.ts`), [...importers, file], checked);
+  }
+}
+
+for (const entry of ["src/index.ts", "src/worker/main.ts"]) rejectImportCycles(entry);
 
 const common = { bundle: true, platform: "node", target: "node20", keepNames: true };
 const worker = buildSync({ ...common, entryPoints: ["src/worker/main.ts"], write: false }).outputFiles[0].text;

@@ -1,16 +1,17 @@
 // A client's line to the worker thread. All clients of a thread share one worker.
 
-import { setImmediate } from "node:timers";
+import { setImmediate, setTimeout } from "node:timers";
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
 import { budget } from "./budget.js";
 import type { Span } from "./clock.js";
 import * as errors from "./errors.js";
-import type { Hold } from "./grant.js";
-import { type Message, RELEASE_PATIENCE_MS, type Requests, type Settings } from "./protocol.js";
+import { type Granted, type GrantState, type Message, RELEASE_PATIENCE_MS, type Requests, type Settings } from "./protocol.js";
 import type { Logger } from "./types.js";
 
 /** build.mjs defines it. */
 declare const WORKER_SOURCE: string;
+
+const IDLE_CHECK_MS = 10_000;
 
 export const channels = new Set<Channel>();
 let worker: Worker | undefined;
@@ -37,14 +38,34 @@ function startWorker(): Worker {
   return started;
 }
 
-interface Pending {
+/** The receiver of a grant's updates. */
+export interface Holder {
+  readonly granted: Granted;
+  /** Resolves when the work has stopped, or its margin has passed. */
+  readonly stopped: Promise<void>;
+  update(state: GrantState): void;
+  loss(): Error | undefined;
+  /** Tells the work to stop. Unless it releases the locks, the client does so after the margin. */
+  lose(why: string, reason: string): void;
+}
+
+interface Hooks<Result> {
+  /** Withdraws the request. */
+  signal?: AbortSignal;
+  /** Called before any later message is read. */
+  onResult?(result: Result, id: number): void;
+  /** Called as soon as the request is withdrawn, before its promise rejects. */
+  onWithdraw?(): void;
+}
+
+interface Pending extends Hooks<any> {
   method: keyof Requests;
   resolve(result: any): void;
   reject(error: unknown): void;
 }
 
 export class Channel {
-  readonly holds = new Map<number, Hold>();
+  readonly holders = new Map<number, Holder>();
   readonly validities = new Map<number, Span>();
   readonly #port: MessagePort;
   readonly #logger: Logger;
@@ -68,29 +89,34 @@ export class Channel {
     return channels.has(this);
   }
 
-  /** Returns the number of the request. `resolve` is called before any later message is read. */
-  send<M extends keyof Requests>(
-    method: M,
-    args: Parameters<Requests[M]>,
-    resolve: (result: ReturnType<Requests[M]>) => void,
-    reject: (error: unknown) => void,
-  ): number {
+  call<M extends keyof Requests>(method: M, ...args: Parameters<Requests[M]>): Promise<ReturnType<Requests[M]>> {
+    return this.request(method, args, {});
+  }
+
+  /** Sends synchronously, so the worker gets requests in call order. */
+  async request<M extends keyof Requests, R = ReturnType<Requests[M]>>(method: M, args: Parameters<Requests[M]>, hooks: Hooks<R>) {
+    const { signal } = hooks;
+    signal?.throwIfAborted();
     if (!this.open) throw new errors.ClosedError("the client is closed", "closed");
     const id = ++this.#lastID;
+    const withdraw = () => void this.#withdraw(id, signal?.reason);
     this.#port.postMessage({ id, method, args });
-    this.#pending.set(id, { method, resolve, reject });
     this.ref(1);
-    return id;
+    if (signal) listenersOf(signal).add(withdraw);
+    try {
+      return await new Promise<R>((resolve, reject) => this.#pending.set(id, { ...hooks, method, resolve, reject }));
+    } catch (error) {
+      if (error instanceof errors.LockstepError) Error.captureStackTrace(error); // shows the callers instead of the message handler
+      throw error;
+    } finally {
+      if (signal) listenersOf(signal).delete(withdraw);
+    }
   }
 
-  async call<M extends keyof Requests>(method: M, ...args: Parameters<Requests[M]>): Promise<ReturnType<Requests[M]>> {
-    return withStack(new Promise((resolve, reject) => this.send(method, args, resolve, reject)));
-  }
-
-  /** Withdraws a request, unless it has been answered. */
-  async withdraw(id: number, reason: unknown, notBefore?: Promise<unknown>): Promise<void> {
+  async #withdraw(id: number, reason: unknown, notBefore?: Promise<unknown>): Promise<void> {
     const pending = this.#take(id);
     if (!pending) return;
+    pending.onWithdraw?.();
     await this.call("release", id).catch(() => {});
     await notBefore;
     pending.reject(reason);
@@ -130,25 +156,31 @@ export class Channel {
     const why = "the client is closed";
     this.ref(1);
     for (const [id, { method }] of [...this.#pending]) {
-      if (["acquire", "acquireLease", "adopt"].includes(method)) void this.withdraw(id, new errors.ClosedError(why, "closed"), quietUntil);
+      if (["acquire", "acquireLease", "adopt"].includes(method)) void this.#withdraw(id, new errors.ClosedError(why, "closed"), quietUntil);
     }
-    for (const hold of [...this.holds.values()]) hold.lose(why, "closed");
-    await Promise.all([...this.holds.values()].map((hold) => hold.stopped));
+    for (const hold of [...this.holders.values()]) hold.lose(why, "closed");
+    await Promise.all([...this.holders.values()].map((hold) => hold.stopped));
     await this.call("close", []).catch(() => {});
     this.end(why);
+  }
+
+  /** Closes the channel of a garbage-collected client, once nothing depends on it. */
+  closeWhenIdle(): void {
+    if (this.holders.size || this.#pending.size) setTimeout(() => this.closeWhenIdle(), IDLE_CHECK_MS).unref();
+    else void this.close();
   }
 
   /** Blocks, because nothing asynchronous runs at the exit. Grants that are not released expire. */
   closeNow(release: boolean): void {
     const flag = new Int32Array(new SharedArrayBuffer(4));
-    this.#port.postMessage({ id: 0, method: "close", args: [release ? [] : [...this.holds.keys()], flag] });
+    this.#port.postMessage({ id: 0, method: "close", args: [release ? [] : [...this.holders.keys()], flag] });
     Atomics.wait(flag, 0, 0, RELEASE_PATIENCE_MS);
   }
 
   end(why: string): void {
     if (!channels.delete(this)) return;
     for (const id of [...this.#pending.keys()]) this.#take(id)?.reject(new errors.ClosedError(why, "closed"));
-    for (const hold of [...this.holds.values()]) hold.lose(why, "closed");
+    for (const hold of [...this.holders.values()]) hold.lose(why, "closed");
     this.#port.close();
     if (channels.size) return;
     void worker?.terminate();
@@ -165,27 +197,28 @@ export class Channel {
   #receive(message: Message): void {
     switch (message.kind) {
       case "result":
+        this.#pending.get(message.id)?.onResult?.(message.result, message.id);
         return this.#take(message.id)?.resolve(message.result);
       case "error":
         return this.#take(message.id)?.reject(new errors[message.name as "LockstepError"](message.message, message.reason));
       case "grant":
-        return this.holds.get(message.id)?.update(message.state);
+        return this.holders.get(message.id)?.update(message.state);
       case "log":
         return this.#log(message.level, message.message);
       case "session":
         if (message.validity) this.validities.set(message.id, message.validity);
         else this.validities.delete(message.id);
-        if (message.suspect) for (const hold of this.holds.values()) hold.update({});
+        if (message.suspect) for (const hold of this.holders.values()) hold.update({});
     }
   }
 }
 
-/** Gives an error from the worker the stack of the calls that wait for it. */
-export async function withStack<T>(promise: Promise<T>): Promise<T> {
-  try {
-    return await promise;
-  } catch (error) {
-    if (error instanceof errors.LockstepError) Error.captureStackTrace(error, withStack);
-    throw error;
-  }
+const listeners = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** All requests share one listener per signal, because Node.js warns about more than ten. */
+function listenersOf(signal: AbortSignal): Set<() => void> {
+  const all = listeners.get(signal) ?? new Set();
+  if (!listeners.has(signal)) signal.addEventListener("abort", () => all.forEach((listener) => listener()));
+  listeners.set(signal, all);
+  return all;
 }

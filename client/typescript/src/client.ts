@@ -1,15 +1,16 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import { hostname } from "node:os";
 import { basename } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { debuglog } from "node:util";
-import { Channel, channels, withStack } from "./channel.js";
-import { find } from "./config.js";
+import { Channel, channels } from "./channel.js";
+import { find, findOthers } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
-import { grants, Hold, newGrant } from "./grant.js";
+import { deliver, frameOf, warnOfSelfWait } from "./grant.js";
+import { Hold } from "./hold.js";
 import { checkRunId, runOnce } from "./once.js";
 import * as check from "./options.js";
-import type { Granted, Requests, Terms } from "./protocol.js";
+import { Frame } from "./owner.js";
+import type { Granted, Terms } from "./protocol.js";
 import { newRateLimiter } from "./rate.js";
 import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
@@ -19,12 +20,12 @@ const MAX_HOST_BYTES = 64;
 
 type Paths = string | readonly string[];
 type TryOptions = Omit<LockOptions, "waitMs">;
-type ElectOptions = Pick<LockOptions, "ttlMs" | "marginMs" | "signal">;
+type ElectOptions = Pick<LockOptions, "within" | "marginMs" | "signal">;
 type WatchOptions = { recursive?: boolean; confirm?: boolean; signal?: AbortSignal };
 type AdoptOptions = Pick<LockOptions, "marginMs">;
 
 const { waitMs, ...TRY } = check.LOCK;
-const { ttlMs, holdMs, marginMs, link, signal } = check.LOCK;
+const { within, holdMs, marginMs, link, signal } = check.LOCK;
 
 const debug = debuglog("lockstep");
 const DEFAULT_LOGGER: Logger = {
@@ -33,10 +34,8 @@ const DEFAULT_LOGGER: Logger = {
   warn: (message) => process.emitWarning(message, "LockstepWarning"),
 };
 
-/** The grants of the callbacks that are running around a call, the innermost first. */
-const callbacks = new AsyncLocalStorage<Hold[]>();
 const signalled = new Set<Client>();
-const abandoned = new FinalizationRegistry<Channel>((channel) => void channel.close());
+const abandoned = new FinalizationRegistry<Channel>((channel) => channel.closeWhenIdle());
 
 /** Uses one cluster, with one session and a few connections for all its locks. An idle client does not keep the process alive. */
 export class Client implements AsyncDisposable {
@@ -66,7 +65,8 @@ export class Client implements AsyncDisposable {
   lock(paths: Paths, options?: LockOptions): Promise<Grant>;
   async lock(paths: Paths, ...args: unknown[]): Promise<unknown> {
     const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, check.LOCK);
-    return await run(await this.#acquire(check.termsOf(paths, options, this.#options), options), work);
+    const terms = check.termsOf(paths, options, this.#options);
+    return await deliver(this.#acquire(terms, options), work, terms);
   }
 
   /** Is `lock`, but returns null at once if others have the locks. The work does not run then. */
@@ -75,11 +75,12 @@ export class Client implements AsyncDisposable {
   tryLock(paths: Paths, options?: TryOptions): Promise<Grant | null>;
   async tryLock(paths: Paths, ...args: unknown[]): Promise<unknown> {
     const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, TRY);
-    const grant = await this.#acquire(check.termsOf(paths, { ...options, waitMs: 0 }, this.#options), options).catch((error) => {
+    const terms = check.termsOf(paths, { ...options, waitMs: 0 }, this.#options);
+    const acquired = this.#acquire(terms, options).catch((error) => {
       if (error instanceof NotAcquiredError) return null;
       throw error;
     });
-    return grant && (await run(grant, work));
+    return await deliver(acquired, work, terms);
   }
 
   /** Takes a lock whose holder is the leader, and publishes `name` for `leader` and `observe`. It waits through any outage. */
@@ -87,10 +88,10 @@ export class Client implements AsyncDisposable {
   elect<T>(path: string, name: string, options: ElectOptions, work: Work<T>): Promise<T>;
   elect(path: string, name: string, options?: ElectOptions): Promise<Grant>;
   async elect(path: string, name: string, ...args: unknown[]): Promise<unknown> {
-    const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, { ttlMs, marginMs, signal });
+    const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, { within, marginMs, signal });
     if (!name || typeof name !== "string") throw new TypeError("a candidate needs a name, such as its address");
     const terms = check.termsOf(path, { ...options, value: name }, { ttlMs: this.#options.ttlMs });
-    return await run(await this.#acquire({ ...terms, campaign: true }, options), work);
+    return await deliver(this.#acquire({ ...terms, campaign: true }, options), work, terms);
   }
 
   /**
@@ -101,7 +102,7 @@ export class Client implements AsyncDisposable {
   once(path: string, runId: string, job: Work<unknown>): Promise<boolean>;
   once(path: string, runId: string, options: OnceOptions, job: Work<unknown>): Promise<boolean>;
   async once(path: string, runId: string, ...args: unknown[]): Promise<boolean> {
-    const known = { retry: check.flag, waitMs, ttlMs, holdMs, marginMs, signal };
+    const known = { retry: check.flag, waitMs, within, holdMs, marginMs, signal };
     const [{ retry = false, ...options }, job] = check.optionsAndWork<OnceOptions, Work<unknown>>(args, known);
     check.text(path, "a path");
     checkRunId(runId);
@@ -111,7 +112,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns a limiter that gives all processes together at most `limit` permits in any window. It sends nothing yet. */
   rateLimiter(path: string, rate: Rate): RateLimiter {
-    return newRateLimiter(path, rate, (terms, signal) => this.#lease(terms, signal));
+    return newRateLimiter(path, rate, (terms, ttlMs, signal) => this.#lease(terms, ttlMs, signal));
   }
 
   /** Returns who leads an election now. */
@@ -129,7 +130,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Yields the state of a lock, or of all at and below a path, and then each change. It waits through outages, and equal watches share
+   * Yields the state of a lock, or of all at and below a path, and then each change. It waits through outages, and all watches share
    * one connection. With `confirm`, it also yields "confirmed" about every 3 seconds while it is current, and "unconfirmed" when it may be
    * behind.
    */
@@ -143,13 +144,17 @@ export class Client implements AsyncDisposable {
     let stop = async () => {};
     async function* read(client: Client): AsyncGenerator<T, void> {
       const channel = client.#running();
-      const id = channel.send("watch", [path, options.recursive ?? false], ignore, ignore);
-      stop = () => channel.call("release", id).then(ignore, ignore);
+      const started = channel.call("watch", path, options.recursive ?? false);
+      stop = () => started.then((id) => channel.call("release", id)).then(ignore, ignore);
       try {
         for (;;) {
-          const events = await request(client.#running(), "next", [id], options.signal, (events) => events);
+          const events = await client.#running().request("next", [await started], { signal: options.signal });
           if (!events.length) return;
-          yield* events.flatMap(select);
+          for (const event of events.flatMap(select)) {
+            options.signal?.throwIfAborted();
+            if (client.#closed) break;
+            yield event;
+          }
         }
       } finally {
         await stop();
@@ -191,20 +196,19 @@ export class Client implements AsyncDisposable {
     const leaseTTL = check.ms(1000, 30 * check.DAY_MS);
     leaseTTL(check.checkOptions(options, { ttlMs: leaseTTL, waitMs, link, signal }).ttlMs, "ttlMs");
     const terms = check.termsOf(paths, { ...options, waitMs: options.waitMs ?? 0 }, {});
-    return await traceAcquire(terms, (traced) => this.#lease(traced, options.signal));
+    return await traceAcquire(terms, (traced) => this.#lease(traced, options.ttlMs, options.signal));
   }
 
-  async #lease(terms: Terms, signal?: AbortSignal): Promise<Lease> {
+  async #lease(terms: Terms, ttlMs: number, signal?: AbortSignal): Promise<Lease> {
     const channel = this.#running();
-    return await request(channel, "acquireLease", [terms], signal, (lease, id) => {
-      channel.call("keepLease", id).catch(() => {});
-      return Object.defineProperty(lease, "secret", { enumerable: false });
-    });
+    const onResult = (_: Lease, id: number) => void channel.call("keepLease", id).catch(ignore);
+    const lease = await channel.request("acquireLease", [terms, ttlMs], { signal, onResult });
+    return Object.defineProperty(lease, "secret", { enumerable: false });
   }
 
   /**
-   * Keeps a lease alive, and releases it in the end. It rejects with a LockLostError if the lease has ended. Adopt a secret once:
-   * adopters do not exclude each other, and the first release ends the lease for all.
+   * Becomes the only holder of a lease, and keeps it alive until the release. It rejects with a
+   * NotAcquiredError if the lease is already adopted, and with a LockLostError if it has ended.
    */
   adopt<T>(secret: string, work: Work<T>): Promise<T>;
   adopt<T>(secret: string, options: AdoptOptions, work: Work<T>): Promise<T>;
@@ -214,8 +218,9 @@ export class Client implements AsyncDisposable {
     const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, { marginMs: check.ms(0, ttl / 2) });
     check.text(secret, "the secret of a lease");
     const channel = this.#running();
-    const hold = await request(channel, "adopt", [secret, options.marginMs ?? ttl / 6], undefined, holdOf(channel, []));
-    return await run(await this.#grant(hold, false), work);
+    const frame = new Frame();
+    const adopted = channel.request("adopt", [secret, options.marginMs ?? ttl / 6], { onResult: attachTo(frame, channel) });
+    return await deliver(adopted.then(() => frame), work);
   }
 
   /** Tells all holders to stop, and frees their locks when they have, or after their margins. Other calls reject with a ClosedError. */
@@ -249,8 +254,8 @@ export class Client implements AsyncDisposable {
 
   /** @internal Reports whether any client of this thread still relies on a grant. */
   static holds(path: string, token: bigint): boolean {
-    const all = [...channels].flatMap((channel) => [...channel.holds.values()]);
-    return all.some((hold) => new Map(hold.granted.fences).get(path)?.token === token && !hold.problem());
+    const all = [...channels].flatMap((channel) => [...channel.holders.values()]);
+    return all.some((hold) => hold.granted.fences.get(path)?.token === token && !hold.loss());
   }
 
   /** @internal Lets the client look for its cluster again. */
@@ -260,25 +265,22 @@ export class Client implements AsyncDisposable {
     this.#closed = false;
   }
 
-  async #acquire(terms: Terms, options: LockOptions): Promise<Grant> {
+  async #acquire(terms: Terms, { within, signal }: LockOptions): Promise<Frame> {
     if (this.#closed) await Promise.all([this.#quietUntil, nextTurn()]); // a loop that retries must not starve the event loop
     const channel = this.#running();
-    const within = options.within && grants.get(options.within)?.hold;
-    if (options.within && within?.channel !== channel) throw new TypeError("within must be a grant of the same client");
-    const around = [...(within ? [within, ...within.enclosing] : []), ...((!options.detached && callbacks.getStore()) || [])];
-    for (const outer of terms.reentrant ? around : []) {
-      const problem = outer.granted.fences.some(([path]) => terms.paths.includes(path)) && outer.problem();
-      if (problem && problem.reason !== "released") throw problem; // a new grant would hide that others may have had the lock
+    signal?.throwIfAborted();
+    const frame = within ? frameOf(within, channel).nest(terms) : new Frame();
+    if (frame.granted) return frame;
+    warnOfSelfWait(channel, frame, terms);
+    const outers = frame.holds().map((hold) => hold.id);
+    const hooks = { signal, onResult: attachTo(frame, channel), onWithdraw: () => frame.leaveStack() };
+    try {
+      await traceAcquire(terms, (traced) => channel.request("acquire", [traced, frame.owner, outers], hooks));
+    } catch (error) {
+      frame.leaveStack();
+      throw error;
     }
-    const enclosing = [...new Set(around)].filter((hold) => hold.channel === channel && !hold.problem());
-    const ids = enclosing.map((hold) => hold.id);
-    const send = (traced: Terms) => request(channel, "acquire", [traced, ids], options.signal, holdOf(channel, enclosing));
-    return await this.#grant(await traceAcquire(terms, send), !!terms.value);
-  }
-
-  async #grant(hold: Hold, hasValue: boolean): Promise<Grant> {
-    if (hold.problem()) await hold.release(); // which rejects with the loss
-    return newGrant(this, hold, hasValue);
+    return frame;
   }
 
   #running(): Channel {
@@ -288,8 +290,9 @@ export class Client implements AsyncDisposable {
     const label = this.#options.label || `node ${basename(process.argv[1] ?? "").slice(0, 32)}, pid ${process.pid} on ${hostname()}`;
     const { ca, cert, key, password } = this.config; // they may be hidden from a copy
     const config = { ...this.config, ca, cert, key, password };
-    const host = hostname().replace(/[^ -~]/g, "?");
-    this.#channel = new Channel({ config, label, host: host.slice(0, MAX_HOST_BYTES), ttlMs, timeoutMs, circuitBreaker }, logger);
+    const host = hostname().replace(/[^ -~]/g, "?").slice(0, MAX_HOST_BYTES);
+    const otherClusters = findOthers(this.#options, ca);
+    this.#channel = new Channel({ config, otherClusters, label, host, ttlMs, timeoutMs, circuitBreaker }, logger);
     abandoned.register(this, this.#channel);
     return this.#channel;
   }
@@ -297,52 +300,6 @@ export class Client implements AsyncDisposable {
 
 const ignore = () => {};
 
-const holdOf = (channel: Channel, enclosing: Hold[]) => (granted: Granted, id: number) => new Hold(channel, id, granted, enclosing);
+const attachTo = (frame: Frame, channel: Channel) => (granted: Granted, id: number) => frame.attach(new Hold(channel, id, granted));
 
 const leaderOf = ({ text, token }: Value): Leader | null => (token ? { name: text, token } : null);
-
-const listeners = new WeakMap<AbortSignal, Set<() => void>>();
-
-/** All requests share one listener of a signal, because Node.js warns of more than ten. */
-function listenersOf(signal: AbortSignal): Set<() => void> {
-  const all = listeners.get(signal) ?? new Set();
-  if (!listeners.has(signal)) signal.addEventListener("abort", () => all.forEach((listener) => listener()));
-  listeners.set(signal, all);
-  return all;
-}
-
-/** Sends a request that a signal withdraws. `accept` gets the result before any later message is read. */
-async function request<M extends keyof Requests, T>(
-  channel: Channel,
-  method: M,
-  args: Parameters<Requests[M]>,
-  signal: AbortSignal | undefined,
-  accept: (result: ReturnType<Requests[M]>, id: number) => T,
-): Promise<T> {
-  signal?.throwIfAborted();
-  let id = 0;
-  const withdraw = () => void channel.withdraw(id, signal?.reason);
-  const answer = new Promise<T>((resolve, reject) => (id = channel.send(method, args, (result) => resolve(accept(result, id)), reject)));
-  if (signal) listenersOf(signal).add(withdraw);
-  try {
-    return await withStack(answer);
-  } finally {
-    if (signal) listenersOf(signal).delete(withdraw);
-  }
-}
-
-async function run(grant: Grant, work: Work<unknown> | undefined): Promise<unknown> {
-  if (!work) return grant;
-  const { hold } = grants.get(grant)!;
-  hold.pin(grant);
-  const foreign = (callbacks.getStore() ?? []).filter((outer) => outer.channel !== hold.channel && !outer.problem());
-  let result;
-  try {
-    result = await callbacks.run([hold, ...hold.enclosing, ...foreign], work, grant);
-  } catch (error) {
-    await grant.release().catch(() => {});
-    throw error;
-  }
-  await grant.release();
-  return result;
-}

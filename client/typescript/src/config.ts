@@ -4,8 +4,8 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { splitAddress } from "./address.js";
 import { ConfigError } from "./errors.js";
-import { type Cluster, Files, read } from "./files.js";
-import { isPEM } from "./protocol.js";
+import { type Cluster, DNS_NAME, Files, read } from "./files.js";
+import { isPEM, type Settings } from "./protocol.js";
 import type { ClientOptions, Config } from "./types.js";
 
 const env = (name: string) => process.env[`LOCKSTEP_${name}`] ?? "";
@@ -16,6 +16,31 @@ export function find(asked: ClientOptions): Config {
     return new Finder(asked).find();
   } catch (error) {
     throw error instanceof ConfigError ? error : new ConfigError(`cannot read the configuration: ${(error as Error).message}`);
+  }
+}
+
+/** Returns the clusters in the configuration files that share a CA with the client. They are optional, so errors are ignored. */
+export function findOthers(asked: ClientOptions, ca: string): Settings["otherClusters"] {
+  const others: Settings["otherClusters"] = new Map();
+  const own = pemBlocks(ca);
+  const clusters = attempt(() => new Files(asked.config || env("CONFIG")).clusters) ?? [];
+  for (const [name, { endpoints, serverName, onlyEndpoints, certificates }] of clusters) {
+    const sharesCA = pemBlocks(certificates[0]!).some((block) => own.includes(block));
+    if (sharesCA) others.set(name, { endpoints, serverName, onlyEndpoints: onlyEndpoints === "true" });
+  }
+  return others;
+}
+
+function pemBlocks(ca: string): string[] {
+  const text = isPEM(ca) ? ca : attempt(() => read(ca));
+  return text?.replace(/\s/g, "").match(/-----BEGIN[^-]*-----[^-]+/g) ?? [];
+}
+
+function attempt<T>(action: () => T): T | undefined {
+  try {
+    return action();
+  } catch {
+    return undefined;
   }
 }
 
@@ -53,7 +78,7 @@ class Finder {
     }
     for (const address of this.endpoints) splitAddress(address, this.endpointsAt);
     const { endpoints, password, serverName, only } = this;
-    if (!/^([\w-]+(\.[\w-]+)*)?$/.test(serverName)) {
+    if (!DNS_NAME.test(serverName)) {
       throw new ConfigError("the server name is not a DNS name: write it like locks.example.com");
     }
     if (!["", "true", "false"].includes(only)) throw new ConfigError("only-endpoints and LOCKSTEP_ONLY_ENDPOINTS must be true or false");

@@ -11,6 +11,8 @@ import { isPEM } from "./protocol.js";
 const SYSTEM = "/etc/lockstep/client.yaml";
 const MAX_FILE = 1 << 20;
 
+export const DNS_NAME = /^([\w-]+(\.[\w-]+)*)?$/;
+
 export interface Cluster {
   name: string;
   endpoints: string[];
@@ -88,6 +90,8 @@ function cluster(name: string, entry: Entry, folder: string): Cluster {
     .map(required)
     .map((file) => (isPEM(file.text()) ? file.wrong("write the name of a file, not its content") : resolve(folder, file.text())));
   const [serverName = "", onlyEndpoints = ""] = ["server-name", "only-endpoints"].map((option) => options.get(option)?.text());
+  if (!DNS_NAME.test(serverName)) required("server-name").wrong("write a DNS name, such as locks.example.com");
+  if (!["", "true", "false"].includes(onlyEndpoints)) required("only-endpoints").wrong("write true or false");
   return { name, endpoints: required("endpoints").addresses(), certificates, serverName, onlyEndpoints };
 }
 
@@ -97,7 +101,10 @@ class Entry {
     readonly node: unknown,
     readonly at: string,
     readonly place: (offset: number) => string,
-  ) {}
+  ) {
+    const isBlock = isScalar(node) && node.type?.startsWith("BLOCK");
+    if (isBlock || (isNode(node) && (node.anchor || node.tag))) this.wrong("anchors, tags and block scalars are not supported");
+  }
 
   wrong(detail: string): never {
     throw new ConfigError(`${this.at}: ${detail}`);

@@ -1,6 +1,6 @@
 // Checks arguments, because JavaScript does not. No error contains a value, which may be a secret.
 
-import type { Terms } from "./protocol.js";
+import type { Mode, Terms } from "./protocol.js";
 import type { ClientOptions, LockOptions } from "./types.js";
 
 export const DAY_MS = 86_400_000;
@@ -30,7 +30,6 @@ const integer = must("an integer", Number.isSafeInteger);
 
 export const LOCK: Record<keyof LockOptions, Check> = {
   waitMs: (value, name) => value === Infinity || ms(0, 30 * DAY_MS)(value, name),
-  ttlMs: ms(3000, DAY_MS),
   holdMs: ms(100, 30 * DAY_MS),
   marginMs: ms(0, DAY_MS / 2),
   shared: flag,
@@ -40,7 +39,6 @@ export const LOCK: Record<keyof LockOptions, Check> = {
   link: text,
   reentrant: flag,
   within: must("a grant", (value) => typeof value?.check === "function"),
-  detached: flag,
   signal: must("an AbortSignal", (value) => typeof value?.aborted === "boolean"),
 };
 
@@ -56,7 +54,7 @@ export const CLIENT: Record<keyof ClientOptions, Check> = {
   data: text,
   config: text,
   label: text,
-  ttlMs: LOCK.ttlMs,
+  ttlMs: ms(3000, DAY_MS),
   holdMs: LOCK.holdMs,
   timeoutMs: ms(1, Infinity),
   circuitBreaker: flag,
@@ -64,7 +62,7 @@ export const CLIENT: Record<keyof ClientOptions, Check> = {
 };
 
 /** The options of other libraries. */
-const HINTS: Record<string, string> = { timeout: "waitMs", ifAvailable: "tryLock", mode: "shared", duration: "ttlMs or holdMs" };
+const HINTS: Record<string, string> = { timeout: "waitMs", ifAvailable: "tryLock", mode: "shared", duration: "holdMs" };
 
 export function checkOptions<T extends object>(options: T, known: Record<string, Check>): T {
   const names = () => Object.keys(known).join(", ");
@@ -87,7 +85,7 @@ export function optionsAndWork<T extends object, W>(args: unknown[], known: Reco
   return [checkOptions((args[0] === work || args[0] === undefined ? {} : args[0]) as T, known), work as W];
 }
 
-export function checkPaths(paths: string | readonly string[]): string[] {
+function checkPaths(paths: string | readonly string[]): string[] {
   const all = [...new Set([paths].flat())];
   for (const path of all.length ? all : [undefined]) text(path, "a path");
   return all;
@@ -101,13 +99,15 @@ export function base64(value: string | Uint8Array): string {
 }
 
 export function termsOf(paths: string | readonly string[], options: LockOptions, defaults: ClientOptions): Terms {
-  const { waitMs = Infinity, ttlMs, holdMs = defaults.holdMs, marginMs, shared, permits = 1, of = 0, reentrant } = options;
+  const { waitMs = Infinity, holdMs = defaults.holdMs, shared, permits = 1, of = 0, reentrant } = options;
   if ((shared && of) || permits < 1 || permits > (of || 1)) {
     throw new RangeError("a counting lock needs `of` and 1 to that many permits, and cannot be shared");
   }
   const value = base64(options.value ?? "");
   if (value && (shared || of)) throw new RangeError("only an exclusive lock can have a value");
-  ms(0, Math.min(ttlMs ?? defaults.ttlMs ?? DEFAULT_TTL_MS, holdMs ?? Infinity) / 2)(marginMs ?? 0, "marginMs");
-  const mode = of ? { mode: "MODE_PERMIT", permits, of } : { mode: shared ? "MODE_SHARED" : "MODE_EXCLUSIVE" };
-  return { paths: checkPaths(paths), mode, waitMs, ttlMs, holdMs, marginMs, value, reentrant, link: options.link };
+  const shortestMs = Math.min(defaults.ttlMs ?? DEFAULT_TTL_MS, holdMs ?? Infinity);
+  const { marginMs = shortestMs / 6 } = options;
+  ms(0, shortestMs / 2)(marginMs, "marginMs");
+  const mode: Mode = of ? { mode: "MODE_PERMIT", permits, of } : { mode: shared ? "MODE_SHARED" : "MODE_EXCLUSIVE" };
+  return { paths: checkPaths(paths), mode, waitMs, holdMs, marginMs, value, reentrant, link: options.link };
 }

@@ -9,6 +9,8 @@ export const isPEM = (value: string) => value.includes("-----BEGIN");
 
 export interface Settings {
   config: Config;
+  /** How to reach the configured clusters that may be in the same federation. */
+  otherClusters: Map<string, Pick<Config, "endpoints" | "serverName" | "onlyEndpoints">>;
   label: string;
   host: string;
   ttlMs: number;
@@ -16,15 +18,16 @@ export interface Settings {
   circuitBreaker: boolean;
 }
 
+export type Mode = { mode: "MODE_EXCLUSIVE" | "MODE_SHARED" | "MODE_PERMIT"; permits?: number; of?: number };
+
 export interface Terms {
   paths: string[];
-  mode: { mode: string; permits?: number; of?: number };
+  mode: Mode;
   /** For the permits of a rate: counting locks, in place of exclusive ones at `paths`. */
   locks?: { path: string; permits: number; of: number }[];
   waitMs: number;
-  ttlMs?: number;
   holdMs?: number;
-  marginMs?: number;
+  marginMs: number;
   /** In base64. */
   value?: string;
   reentrant?: boolean;
@@ -44,7 +47,8 @@ export interface GrantState {
 }
 
 export interface Granted extends GrantState {
-  fences: [string, Fence][];
+  fences: Map<string, Fence>;
+  mode: Mode;
   marginMs: number;
   /** The number under which the validity of its session is announced, or 0 for a lease. */
   session: number;
@@ -52,19 +56,19 @@ export interface Granted extends GrantState {
 
 /** The arguments and results of requests. A claim or a watch has the number of the request that began it. */
 export interface Requests {
-  acquire(terms: Terms, enclosing: number[]): Granted;
+  acquire(terms: Terms, owner: number, outers: number[]): Granted;
   adopt(secret: string, marginMs: number): Granted;
-  acquireLease(terms: Terms): Lease;
+  acquireLease(terms: Terms, ttlMs: number): Lease;
   /** Says that the program has the secret, so that the client no longer releases the lease. */
   keepLease(claim: number): void;
   /** Ends a claim or a watch. */
-  release(of: number): "done" | "taken" | "late";
+  release(of: number): "done" | "broken" | "late";
   extend(claim: number, holdMs: number): void;
-  setGrantValue(claim: number, value: string, untilReleased: boolean): bigint;
+  setGrantValue(claim: number, path: string, value: string, untilReleased: boolean): bigint;
   setValue(path: string, value: string, ifVersion?: string): bigint;
   getValue(path: string): Value;
   explain(path: string): LockState;
-  watch(path: string, recursive: boolean): void;
+  watch(path: string, recursive: boolean): number;
   next(watch: number): LockEvent[];
   /** Ends the sessions, except those of the claims to keep. It sets the flag when it is done. */
   close(keep: number[], flag?: Int32Array): void;

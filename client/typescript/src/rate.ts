@@ -14,7 +14,9 @@ const count = (most: number) => (value: unknown, name: string) => {
 
 const RATE = { limit: count(MAX_LIMIT), windowMs: check.ms(100, 7 * check.DAY_MS) };
 
-export function newRateLimiter(path: string, rate: Rate, lease: (terms: Terms, signal?: AbortSignal) => Promise<unknown>): RateLimiter {
+type AcquireLease = (terms: Terms, ttlMs: number, signal?: AbortSignal) => Promise<unknown>;
+
+export function newRateLimiter(path: string, rate: Rate, lease: AcquireLease): RateLimiter {
   check.text(path, "a path");
   const { limit, windowMs } = check.checkOptions(rate, RATE);
   RATE.limit(limit, "limit"); // both are required
@@ -29,7 +31,7 @@ export function newRateLimiter(path: string, rate: Rate, lease: (terms: Terms, s
       { path: `${path}/window`, permits: 1, of: limit + Math.round(windowMs) },
     ];
     try {
-      await lease({ ...check.termsOf(path, { waitMs, ttlMs: windowMs }, {}), locks }, signal);
+      await lease({ ...check.termsOf(path, { waitMs }, {}), locks }, windowMs, signal);
     } catch (error) {
       if (!(error instanceof RejectedError) || error.reason !== "permits") throw error;
       const problem = `${path}: the path is in use with another rate than ${limit} in ${windowMs} ms`;

@@ -32,15 +32,15 @@ export interface ClientOptions extends Partial<Omit<Config, "ca" | "cert" | "key
   config?: string;
   /** What listings show. The default names program, process and host. */
   label?: string;
-  /** The default for locks: 30,000 unless it is set here. */
+  /** How long locks outlast a crash of this process: from 3,000 to a day. The default is 30,000. */
   ttlMs?: number;
   /** The default for locks: none unless it is set here. */
   holdMs?: number;
   /** A request fails with an UnavailableError if no node serves it for so long. The default is 30,000. */
   timeoutMs?: number;
   /**
-   * Once the service has been down for about 3 seconds, a try or a request with `waitMs` fails at once, with an UnavailableError whose
-   * reason is "circuit_open". The default is true.
+   * Once the service has been down for about 3 seconds, a request whose `waitMs` is below `timeoutMs`
+   * fails at once, with an UnavailableError whose reason is "circuit_open". The default is true.
    */
   circuitBreaker?: boolean;
   /** By default, warnings are process warnings, and NODE_DEBUG=lockstep shows the rest. */
@@ -51,8 +51,6 @@ export interface ClientOptions extends Partial<Omit<Config, "ca" | "cert" | "key
 export interface LockOptions {
   /** How long to wait before a NotAcquiredError. The default is forever, and 0 does not wait. */
   waitMs?: number;
-  /** How long the locks outlast a crash of this process: from 3,000 to a day. */
-  ttlMs?: number;
   /** The longest hold. The locks end after this time, even if the process lives. */
   holdMs?: number;
   /** How long the work needs to stop. The default is a sixth of ttlMs or holdMs, and the maximum a half. */
@@ -67,12 +65,10 @@ export interface LockOptions {
   value?: string | Uint8Array;
   /** The http or https URL of your job or trace, which others see while you hold the locks. */
   link?: string;
-  /** If an enclosing grant has the locks already, share it and its terms. */
-  reentrant?: boolean;
-  /** Count as nested in this grant. Calls within a callback are nested in its grant anyway. */
+  /** Nest this call in a grant, and share its owner. A grant can have one nested call at a time. */
   within?: Grant;
-  /** Do not count as nested in the enclosing callbacks, because they do not wait for this call. */
-  detached?: boolean;
+  /** With `within`: if the owner already holds the locks, share that grant and its terms. */
+  reentrant?: boolean;
   /** Withdraws the request. It has no effect after the grant. */
   signal?: AbortSignal;
 }
@@ -87,7 +83,7 @@ export interface Fence {
 
 /**
  * Locks that the program holds. Path, token and floor are those of the first lock of the request. If the program drops the grant,
- * the client warns and releases the locks.
+ * the client warns, and the locks stay held.
  */
 export interface Grant extends Fence, AsyncDisposable {
   readonly path: string;
@@ -169,7 +165,7 @@ export interface LockEvent {
   readonly reason: string;
 }
 
-export interface OnceOptions extends Pick<LockOptions, "waitMs" | "ttlMs" | "holdMs" | "marginMs" | "signal"> {
+export interface OnceOptions extends Pick<LockOptions, "waitMs" | "within" | "holdMs" | "marginMs" | "signal"> {
   /** Repeat a run that has failed or was never finished. The job must then be safe to repeat. */
   retry?: boolean;
 }

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { inspect, promisify } from "node:util";
 import { Worker } from "node:worker_threads";
 import { Client, client, lock, lossIn, tryLock } from "lockstep-client";
-import { ClosedError, ConfigError, DeadlockError, LockLostError, NotAcquiredError, RejectedError, UnavailableError } from "lockstep-client";
+import { ClosedError, ConfigError, LockLostError, NotAcquiredError, RejectedError, UnavailableError } from "lockstep-client";
 
 const command = (...args: string[]) => execFileSync("lockstep", args, { encoding: "utf8", stdio: "pipe" });
 
@@ -32,7 +32,7 @@ const loggerOf = (warnings: string[]) => ({ debug() {}, info() {}, warn: (messag
 
 async function free(path: string) {
   try {
-    await using _ = await lock(path, { waitMs: 0, detached: true });
+    await using _ = await lock(path, { waitMs: 0 });
     return true;
   } catch (error) {
     assert(error instanceof NotAcquiredError);
@@ -72,13 +72,13 @@ test("many", async () => {
   await using own = new Client({ logger: loggerOf([]) });
   const released = once(release, "now");
   const work = (_: unknown, i: number) => own.lock(`/node/many/${i % 1000}`, async ({ token }) => tokens.push(token) && (await released));
-  const all = Promise.all(Array.from({ length: 5500 }, work)); // more wait than one session admits
-  await eventually(() => command("waiters", "/node/many").split("/node/many/").length > 4500, 500);
+  const all = Promise.all(Array.from({ length: 5000 }, work));
+  await eventually(() => command("waiters", "/node/many").split("/node/many/").length > 4000, 500);
   await eventually(() => tokens.length === 1000);
   assert(readdirSync("/dev/fd").length - before <= 16);
   release.dispatchEvent(new Event("now"));
   await all;
-  assert.equal(new Set(tokens).size, 5500);
+  assert.equal(new Set(tokens).size, 5000);
 });
 
 test("callback", async () => {
@@ -91,60 +91,46 @@ test("callback", async () => {
 });
 
 test("strict options", async () => {
-  const wrong = [[{ wait: 1 }], [{ ifAvailable: true }], [100], [null], [{ waitMs: "5" }], [() => {}, {}], [{}, 1], [function* () {}]];
+  const wrong = [[{ ttlMs: 1 }], [{ ifAvailable: true }], [100], [null], [{ waitMs: "5" }], [() => {}, {}], [{}, 1], [function* () {}]];
   for (const args of wrong) await assert.rejects(Reflect.apply(lock, undefined, ["/node/strict", ...args]), TypeError);
   await assert.rejects(lock("/node/strict", { waitMs: NaN }), RangeError);
   assert.throws(() => new Client({ endpoint: "a:1" } as object), TypeError);
 });
 
-test("nested", async () => {
-  const [path, waitMs] = ["/node/nested", 5000];
-  await lock(path, () => lock(`${path}/mail`, { waitMs }, () => assert.rejects(lock(path, { waitMs }), /would wait for itself/)));
-  await using outer = await lock(`${path}/mail`);
-  await using _ = await lock(path, { waitMs, within: outer });
-});
-
-test("nested ttl", async () => {
-  await using outer = await lock("/node/ttl", { ttlMs: 600_000 });
-  await using unrelated = await lock("/node/ttl-2", { within: outer });
-  assert(unrelated.remainingMs() < 30_000);
-  await assert.rejects(lock("/node/ttl-2/a", { within: unrelated, ttlMs: 60_000, marginMs: 20_000 }), /margin/);
-});
-
-test("reentrant", async () => {
-  await lock("/node/again", async ({ path, token }) => {
-    assert.equal(await lock(path, { reentrant: true }, (inner) => inner.token), token);
-    assert(!(await free(path)));
+test("async context only warns", async () => {
+  const warnings: string[] = [];
+  await using own = new Client({ logger: loggerOf(warnings) });
+  await own.lock("/node/context", async (within) => {
+    await own.lock("/node/context/mail", { within }, () => {});
+    assert.equal(warnings.length, 0);
+    await assert.rejects(own.lock("/node/context/mail", { waitMs: 50, reentrant: true }), { reason: "timed_out" });
   });
-  assert(await free("/node/again"));
+  assert.match(warnings.join(), /may wait for itself.*within: grant/);
 });
 
-test("siblings", async () => {
-  let inside = 0;
-  async function step() {
-    inside++;
-    await sleep(20);
-    assert.equal(inside--, 1);
-  }
-  const all = () => Promise.all(["/a", "/a/b", "/a", "/a/b/c"].map((path) => lock(`/node/siblings${path}`, { waitMs: 30_000 }, step)));
-  for (const outer of ["/node/siblings", "/node/unrelated"]) await lock(outer, all);
+test("abort and release free the child slot synchronously", async () => {
+  await using within = await lock("/node/slot");
+  const stop = new AbortController();
+  const aborted = assert.rejects(lock("/node/slot/a", { within, signal: stop.signal }), { name: "AbortError" });
+  stop.abort();
+  const first = await lock("/node/slot/a", { within });
+  await assert.rejects(lock("/node/slot/b", { within }), { reason: "second_child" });
+  const [, second] = await Promise.all([first.release(), lock(first.path, { within }), aborted]);
+  assert(second.token > first.token);
+  await second.release();
 });
 
-test("deadlock", async () => {
-  async function transfers(beside: (first: string) => unknown = () => {}) {
-    let holders = 0;
-    const transfer = (first: string, second: string) =>
-      lock(`/node/deadlock/${first}`, async () => {
-        holders++;
-        await eventually(() => holders === 2);
-        await Promise.all([beside(first), lock(`/node/deadlock/${second}`, { waitMs: 20_000 }, () => {})]);
-      }).catch((error) => error instanceof DeadlockError);
-    assert.deepEqual((await Promise.all([transfer("a", "b"), transfer("b", "a")])).sort(), [true, undefined]);
-  }
-  await transfers();
-  assert.match(command("deadlocks"), /node.deadlock/);
-  await lock("/node/deadlock", () => transfers());
-  await transfers((first) => lock(`/node/beside/${first}`, () => {}));
+test("a block that throws after a loss keeps its lock for the margin", async () => {
+  const own = new Client({ ttlMs: 600_000 });
+  const grant = await own.lock("/node/unwound");
+  const closing = own.close();
+  await assert.rejects(async () => {
+    await using _ = grant;
+    grant.check();
+  });
+  assert(!(await free(grant.path)));
+  await assert.rejects(grant.release(), LockLostError);
+  await closing;
 });
 
 test("reentry after a loss", async () => {
@@ -174,13 +160,13 @@ test("hold", async () => {
 
 test("dropped", () => {
   const warned = program(`
-    const take = async (path, keep) => keep(await lock(path, { marginMs: 100 }));
-    await take("/node/listened", (grant) => grant.signal.addEventListener("abort", () => process.exit(3)));
-    await take("/node/dropped", () => {});
-    setInterval(gc, 50);
-    await lock("/node/dropped", { waitMs: 20000 }, () => {});
-    process.exit();`);
-  assert.match(warned, /LockstepWarning.*dropped its grant/);
+    async function forgetful() { await new Client().lock("/node/dropped", { marginMs: 0 }); }
+    await forgetful();
+    const collector = setInterval(gc, 50);
+    await new Promise((resolve) => process.once("warning", resolve));
+    await assert.rejects(lock("/node/dropped", { waitMs: 500 }), { reason: "timed_out" });
+    clearInterval(collector);`);
+  assert.match(warned, /LockstepWarning.*stays held.*forgetful/s);
 });
 
 test("revocation", async () => {
@@ -223,7 +209,8 @@ test("exit", async () => {
 });
 
 test("blocked event loop", async () => {
-  await lock("/node/blocked", { ttlMs: 3000 }, (grant) => {
+  await using own = new Client({ ttlMs: 3000 });
+  await own.lock("/node/blocked", (grant) => {
     assert.throws(() => command("lock", grant.path, "--wait=4s", "--", "true"));
     grant.check();
   });
@@ -277,6 +264,14 @@ test("watch", async () => {
   await assert.rejects(client.watch("no/path").next(), RejectedError);
 });
 
+test("an abort discards buffered events", async () => {
+  const stop = new AbortController();
+  const events = client.watch("/node/buffered", { signal: stop.signal });
+  await events.next();
+  stop.abort();
+  await assert.rejects(events.next(), { name: "AbortError" });
+});
+
 test("lease", async () => {
   const own = new Client();
   const lease = await own.acquireLease("/node/lease", { ttlMs: 4000 });
@@ -284,7 +279,7 @@ test("lease", async () => {
   assert(!inspect(lease).includes(lease.secret));
   await assert.rejects(client.acquireLease(lease.path, { ttlMs: 4000 }), NotAcquiredError);
   program(`const own = new Client({ ttlMs: 3000 }); await own.adopt("${lease.secret}", async (grant) => {
-    await assert.rejects(own.lock(grant.path + "/a", { waitMs: 1000 }), /would wait for itself/);
+    await assert.rejects(own.lock(grant.path + "/a", { within: grant }), /would wait for itself/);
     assert.equal(grant.token, ${lease.token}n);
     return new Promise((resolve) => setTimeout(resolve, 4500));
   });`);
@@ -314,7 +309,7 @@ test("fixture", async () => {
 });
 
 test("bad requests have typed errors", async () => {
-  await assert.rejects(lock("/node/bad", { ttlMs: 30 }), RangeError);
+  await assert.rejects(lock("/node/bad", { holdMs: 30 }), RangeError);
   await assert.rejects(lock("/node/bad", { permits: 2 }), RangeError);
   await assert.rejects(lock("no/path"), RejectedError);
   await assert.rejects(new Client({ endpoints: ["127.0.0.1:1"], timeoutMs: 100 }).lock("/node/bad"), UnavailableError);
@@ -339,7 +334,7 @@ test("the release notices a loss", async () => {
 
 test("a loss aborts the work", async () => {
   async function work() {
-    await using grant = await lock("/node/lost", { ttlMs: 4000 });
+    await using grant = await lock("/node/lost");
     command("release", grant.path, "--force", "--now");
     await sleep(1e6, undefined, { signal: grant.signal });
   }
@@ -377,7 +372,7 @@ test("once", async () => {
   assert.deepEqual([runs, ran.filter(Boolean).length], [1, 1]);
   await assert.rejects(client.once(path, "a b", () => {}), RangeError);
 
-  program(`await client.once("${path}", "b", { ttlMs: 3000 }, () => process.kill(process.pid, "SIGKILL"))`, "SIGKILL");
+  program(`await new Client({ ttlMs: 3000 }).once("${path}", "b", () => process.kill(process.pid, "SIGKILL"))`, "SIGKILL");
   await assert.rejects(client.once(path, "b", () => {}), { name: "RunRejectedError", reason: "unfinished" });
   const overtaken = () => {
     command("release", path, "--force", "--now");
@@ -405,9 +400,9 @@ test("rate with many waiters", async () => {
   const limiter = client.rateLimiter(path, { limit: 200, windowMs: 3_600_000 });
   await limiter.wait(200);
   const waiters = Promise.all(Array.from({ length: 200 }, () => limiter.wait()));
-  await eventually(async () => (await client.explain(path)).waiters.length >= 6);
+  await eventually(async () => (await client.explain(path)).waiters.length);
   await assert.rejects(limiter.wait(1, { waitMs: 500 }), NotAcquiredError);
-  assert.equal((await client.explain(path)).waiters.length, 6);
+  assert.equal((await client.explain(path)).waiters.length, 1);
   assert.equal(await limiter.allow(), false);
   command("release", path, "--force", "--now");
   await waiters;

@@ -1,141 +1,172 @@
-// One use of locks by the program, from its request to its release.
+// What locks, leases and adoptions have in common: call order, deadlines and cleanup.
 
 import { left, now } from "../clock.js";
-import { LockstepError, NotAcquiredError } from "../errors.js";
-import type { Granted, Terms } from "../protocol.js";
-import type { Core } from "./core.js";
+import { LockstepError, NotAcquiredError, UnavailableError } from "../errors.js";
+import type { Settings, Terms } from "../protocol.js";
 import { Holding } from "./holding.js";
-import type { Wanted } from "./link.js";
-import { setValue } from "./reads.js";
-import { Target } from "./router.js";
+import type { Link } from "./link.js";
+import { type Router, Target } from "./router.js";
 import { byBytes } from "./routes.js";
 import type { Session } from "./session.js";
+import { Signal } from "./signal.js";
 
-const BEYOND_WAIT_MS = 1000; // for the answer to a wait that is over
-const MIN_PATIENCE_MS = 3000; // a request that does not wait still outlasts an election
-const MAX_SLICE_MS = 3000;
+const RESPONSE_MS = 1000; // how long a healthy cluster may need to respond
+const MIN_DEADLINE_MS = 3000; // a request that does not wait still outlasts an election
+const MAX_SLEEP_MS = 3000;
 const PAUSE_MS = 1000;
 
-/** Subclasses obtain the locks and give them back. */
+/** What the claims of one client share. */
+export interface Context {
+  readonly settings: Settings;
+  readonly router: Router;
+  /** The claims that are not granted yet, by path and in call order. */
+  readonly lines: Map<string, Set<Claim>>;
+  session(link: Link): Session;
+  mayExplain(): boolean;
+}
+
+export const timedOut = () => new NotAcquiredError("others held the lock until the wait was over", "timed_out");
+
+/** One call of the application, from the request to the release. It may need several server requests. */
 export abstract class Claim {
   readonly began = now();
+  readonly changed = new Signal();
   readonly target: Target;
+  /** The current server request. */
   holding: Holding;
-  marginMs = 0;
+  session?: Session;
   granted = false;
-  #obtained?: Promise<void>;
+  protected attemptBegan = this.began;
   #ended?: Promise<boolean>;
+  #timer?: NodeJS.Timeout;
 
   constructor(
-    readonly core: Core,
-    readonly id: number,
+    readonly context: Context,
     readonly terms: Terms,
+    readonly lineKeys = terms.paths,
   ) {
-    this.holding = new Holding(terms.paths);
-    this.target = new Target(core.router, [...terms.paths].sort(byBytes)[0]!);
+    this.holding = new Holding(terms.paths, this.changed);
+    this.target = new Target(context.router, [...terms.paths].sort(byBytes)[0]!);
   }
 
   /** Returns when `holding` has the locks, or when they are no longer wanted. */
   protected abstract obtain(): Promise<void>;
 
-  /** Returns false if the service had taken a lock away. */
-  protected abstract giveBack(): Promise<boolean>;
-
-  /** Moves the end of the hold, if there is one. */
-  async extend(_holdMs: number, _wanted: Wanted): Promise<void> {}
-
-  get session(): Session | undefined {
-    return undefined;
-  }
-
-  /** Returns when the service last showed that it works on the request. */
-  protected heardAt(): number {
-    return this.began;
-  }
-
-  protected waitDeadline(): number {
-    return this.began + Math.max(this.terms.waitMs + BEYOND_WAIT_MS, MIN_PATIENCE_MS);
-  }
-
-  protected overdue(): Error {
-    const error = this.target.unavailable();
-    // A move counts as waiting.
-    return error.reason === "moving" && this.terms.waitMs ? new NotAcquiredError(error.message, error.reason) : error;
-  }
+  /** Releases or withdraws the current request. It returns false if the server had already ended a grant. */
+  protected abstract free(): Promise<boolean>;
 
   readonly wanted = () => !this.#ended;
 
-  readonly #announce = () => this.core.announce({ kind: "grant", id: this.id, state: this.holding.state });
-
-  /** Obtains the locks in time, or gives up. */
+  /** Obtains the locks in time, or throws. The caller must call `end` in both cases. */
   async begin(): Promise<void> {
-    this.core.claims.set(this.id, this);
-    let timer: NodeJS.Timeout | undefined;
+    const { lines } = this.context;
+    for (const key of this.lineKeys) lines.set(key, (lines.get(key) ?? new Set<Claim>()).add(this));
     try {
-      this.#obtained = this.obtain();
-      await new Promise((resolve, reject) => {
-        this.#obtained!.then(resolve, reject);
-        this.#watchDeadline(reject, (next) => (timer = next));
-      });
+      this.#checkBreaker();
+      await Promise.race([this.obtain(), this.#failAtDeadline()]);
       if (!this.wanted()) throw new LockstepError("the request was withdrawn");
       this.granted = true;
       this.target.rejection = undefined;
     } catch (error) {
-      void this.end();
       if (!(error instanceof LockstepError)) throw error;
       throw new (error.constructor as typeof LockstepError)(`${this.terms.paths[0]}: ${error.message}`, error.reason);
     } finally {
-      clearTimeout(timer);
+      clearTimeout(this.#timer);
+      this.leaveLines();
     }
   }
 
-  /** Describes the grant, and from now on announces its changes. The result must be sent in the same turn of the event loop. */
-  describe(): Granted {
-    const { state, fences, listeners } = this.holding;
-    listeners.add(this.#announce);
-    const own = this.terms.paths.map((path): Granted["fences"][0] => [path, fences.get(path)!]);
-    return { ...state, fences: own, marginMs: this.marginMs, session: this.session?.number ?? 0 };
-  }
-
-  /** Releases the locks, or withdraws the request. It returns false if a lock was taken away although its time had not run out. */
+  /** Releases the locks, or withdraws the request. It returns false if a lock was removed before it expired. */
   end(): Promise<boolean> {
-    this.#ended ??= this.#end();
+    this.holding.onUpdate = undefined;
+    this.#ended ??= this.free().then((intact) => intact || !this.validMs());
+    this.changed.notify();
     return this.#ended;
   }
 
-  /** Returns how long the locks are valid, unless they were taken away. */
-  timeLeft(session = this.session): number {
-    return Math.min(left(session?.validity ?? this.holding.state.lease), this.holding.holdLeft);
+  validMs(): number {
+    const { lease, hold } = this.holding.state;
+    return Math.min(left(this.session?.validity ?? lease), left(hold));
   }
 
-  setValue(data: string, untilReleased: boolean, wanted: Wanted): Promise<bigint> {
-    const { path, token } = this.holding.names(this.terms.paths[0]!);
-    const session = this.session ?? this.core.session(this.target.link);
-    return setValue(session, { path, token, data, ephemeral: untilReleased && !!data }, wanted);
+  /** The rest of the caller's wait limit, which may be negative. */
+  protected waitLeftMs(): number {
+    return this.began + this.terms.waitMs - now();
   }
 
-  async #end(): Promise<boolean> {
-    this.holding.listeners.delete(this.#announce);
-    this.holding.changed.notify();
-    await this.#obtained?.catch(() => {});
-    const session = this.session;
-    const intact = await this.giveBack();
-    this.core.claims.delete(this.id);
-    return intact || !this.timeLeft(session);
+  /** Reports whether later calls for the same path must stay in the client. */
+  protected blocksLine(): boolean {
+    return !this.holding.queued || !!this.holding.state.ended;
   }
 
-  /** After a pause of the process, the session first gets time to catch up. */
-  #watchDeadline(fail: (error: Error) => void, onTimer: (timer: NodeJS.Timeout) => void): void {
-    let [planned, resumed] = [now(), -Infinity];
-    const look = () => {
-      const at = now();
-      if (at - planned > PAUSE_MS && at - resumed > MAX_SLICE_MS) resumed = at + MAX_SLICE_MS;
-      const outage = this.terms.campaign ? Infinity : this.heardAt() + this.core.settings.timeoutMs;
-      const deadline = Math.max(Math.min(this.waitDeadline(), outage), resumed);
-      if (deadline <= at) return fail(this.overdue());
-      planned = Math.min(deadline, at + MAX_SLICE_MS);
-      onTimer(setTimeout(look, planned - at + 1));
-    };
-    look();
+  /** Returns the earliest claim that must reach the server first, or this one if it is its turn. */
+  protected head(): Claim {
+    return this.lineKeys.map((key) => this.#firstBlocking(key, this)).find((claim) => claim) ?? this;
+  }
+
+  protected wakeNext(): void {
+    for (const key of this.lineKeys) this.#firstBlocking(key)?.changed.notify();
+  }
+
+  protected leaveLines(): void {
+    const { lines } = this.context;
+    for (const key of this.lineKeys) {
+      lines.get(key)?.delete(this);
+      if (!lines.get(key)?.size) lines.delete(key);
+    }
+    this.wakeNext();
+  }
+
+  #firstBlocking(key: string, before?: Claim): Claim | undefined {
+    for (const claim of this.context.lines.get(key) ?? []) {
+      if (claim === before) return undefined;
+      if (claim.blocksLine()) return claim;
+    }
+  }
+
+  #checkBreaker(): void {
+    const { circuitBreaker, timeoutMs } = this.context.settings;
+    const { link } = this.target;
+    if (!circuitBreaker || !link.breaker.isOpen || this.terms.waitMs >= timeoutMs) return;
+    throw new UnavailableError(`the service is down, and the circuit breaker is open: ${link.unavailable().message}`, "circuit_open");
+  }
+
+  /** The cluster on which the progress of this claim depends. */
+  #awaited(): Target {
+    return this.holding.queued ? this.target : this.head().target;
+  }
+
+  /** Returns when the cluster last showed that it is working on this client's requests. */
+  #progressAt(): number {
+    return Math.max(this.attemptBegan, this.holding.queued && this.session ? this.session.heardAt : this.#awaited().link.decidedAt);
+  }
+
+  /** The server enforces the wait limit. This deadline is for a server that does not respond. */
+  #deadline(): number {
+    const { timeoutMs } = this.context.settings;
+    const { link, rejection } = this.#awaited();
+    let limit = this.began + Math.max(this.terms.waitMs + RESPONSE_MS, MIN_DEADLINE_MS);
+    // The request may be behind thousands of others in this process.
+    if (!this.holding.queued && !rejection) limit = Math.max(limit, Math.min(link.decidedAt + RESPONSE_MS, limit + timeoutMs));
+    return this.terms.campaign ? limit : Math.min(limit, this.#progressAt() + timeoutMs);
+  }
+
+  #deadlineError(): Error {
+    // Elections and moves count as waiting, although the server does not count them.
+    if (this.holding.queued && now() - this.#progressAt() < RESPONSE_MS) return timedOut();
+    const error = this.#awaited().unavailable();
+    return error.reason === "moving" && this.terms.waitMs ? new NotAcquiredError(error.message, error.reason) : error;
+  }
+
+  async #failAtDeadline(): Promise<never> {
+    let catchUpUntil = -Infinity;
+    for (;;) {
+      const ms = Math.min(Math.max(this.#deadline(), catchUpUntil) - now(), MAX_SLEEP_MS);
+      if (ms <= 0) throw this.#deadlineError();
+      const planned = now() + ms;
+      await new Promise((resolve) => (this.#timer = setTimeout(resolve, ms + 1)));
+      // After a process pause, the session first gets time to catch up.
+      if (now() - planned > PAUSE_MS && now() - catchUpUntil > MAX_SLEEP_MS) catchUpUntil = now() + MAX_SLEEP_MS;
+    }
   }
 }

@@ -1,40 +1,34 @@
-import { left, type Span } from "../clock.js";
+import type { Span } from "../clock.js";
 import type { GrantState } from "../protocol.js";
 import type { Fence } from "../types.js";
 import type { Json } from "./http.js";
-import { Signal } from "./signal.js";
+import type { Signal } from "./signal.js";
 
-/** What the client knows of one request for locks in the service, and of its grants. Reentrant claims share one. */
+/** What the client knows about one lock request on the server, and about its grants. */
 export class Holding {
-  readonly changed = new Signal();
   readonly fences = new Map<string, Fence>();
   readonly state: GrantState = {};
-  /** They are called at once, so that the program hears of an end before it hears of a later heartbeat. */
-  readonly listeners = new Set<() => void>();
-  users = 1;
+  /** Called synchronously, so that the application sees a loss before it sees a later heartbeat. */
+  onUpdate?: () => void;
   sequence = 0;
   sent?: Span;
-  waitUntil = 0;
   queued = false;
-  /** The request will get no further grant. If it lacks some and has no error, it should be made again. */
+  /** The request will get no more grants. If it lacks some and has no error, it should be retried. */
   settled = false;
   error?: unknown;
 
   constructor(
     readonly paths: string[],
+    readonly changed: Signal,
     readonly owner = 0,
   ) {}
-
-  get holdLeft(): number {
-    return left(this.state.hold);
-  }
 
   add(grant: Json): void {
     this.fences.set(grant.path, { token: BigInt(grant.token), floor: BigInt(grant.floor ?? 0) });
   }
 
-  /** Names a grant in a request. */
-  names(path: string): { owner: number; path: string; token: string } {
+  /** Returns the fields that identify a grant in a request. */
+  identify(path: string): { owner: number; path: string; token: string } {
     return { owner: this.owner, path, token: String(this.fences.get(path)!.token) };
   }
 
@@ -43,7 +37,7 @@ export class Holding {
     this.settled = true;
   }
 
-  /** Lets a waiting caller fail, although the outcome of its request is open. */
+  /** Fails a waiting caller, although the outcome of its request is still unknown. */
   reject(error: unknown): void {
     if (this.settled) return;
     this.error = error;
@@ -60,7 +54,7 @@ export class Holding {
 
   update(state: GrantState): void {
     Object.assign(this.state, state);
-    for (const listener of this.listeners) listener();
+    this.onUpdate?.();
     this.changed.notify();
   }
 }

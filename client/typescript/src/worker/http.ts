@@ -13,6 +13,14 @@ import { Name } from "./names.js";
 /** A message of api/lockstep/v1. */
 export type Json = any;
 
+/** Turns END_REASON_HOLD_EXPIRED into hold_expired. */
+export const word = (name = "") => name.split("_").slice(2).join("_").toLowerCase();
+
+export const nanoseconds = (ms: number) => Math.round(ms * 1e6);
+
+/** Turns a log position into a comparable number. A missing position is 0. */
+export const ordinal = (position: Json) => (BigInt(position?.index ?? 0) << 32n) + BigInt(position?.n ?? 0);
+
 /** The key under which a body carries the header traceparent through its retries. JSON leaves symbols out. */
 export const TRACEPARENT = Symbol("traceparent");
 
@@ -28,6 +36,7 @@ const BY_REASON: Record<string, typeof errors.LockstepError> = {
   "": errors.UnavailableError,
   not_bound: errors.UnavailableError,
   too_slow: errors.UnavailableError,
+  adopted: errors.NotAcquiredError,
   deadlock: errors.DeadlockError,
   died: errors.DeadlockError,
   version: errors.ValueChangedError,

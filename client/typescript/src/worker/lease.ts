@@ -1,140 +1,164 @@
-// Leases, which one process takes and another one adopts.
+// Leases, which one process acquires and another one adopts.
 
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { left, now, type Span, span } from "../clock.js";
 import { LockLostError, UnavailableError } from "../errors.js";
-import { Claim } from "./claim.js";
-import type { Core } from "./core.js";
+import type { Terms } from "../protocol.js";
+import { Claim, type Context, timedOut } from "./claim.js";
 import { type Json, TRACEPARENT } from "./http.js";
-import { type Link, reasonOf, RPC_TIMEOUT_MS, type Wanted } from "./link.js";
+import { type Link, reasonOf, type Wanted } from "./link.js";
 import { isMove } from "./router.js";
 
 const ENDED = ["lease_ended", "lease_unknown", "not_holder", "revoked"];
 const TICK_MS = 250;
-const REPEAT_AFTER_MS = 4000; // the service keeps a place for 6 s after a request has ended
+const MAX_POLL_MS = 1000;
+const LONG_POLL_MS = 3000; // the server keeps a queue position for 6 s without a request
 
-/** Returns false if the lease had ended. */
-async function release(core: Core, link: Link, secret: string): Promise<boolean> {
-  const end = now() + core.settings.timeoutMs;
-  const outcome = await link.call("LeaseService/Release", { secret }, () => now() < end).catch((error) => error);
+const newSecret = () => randomBytes(16).toString("hex");
+
+/** Returns false if the lease had already ended. */
+async function release(link: Link, lease: { secret: string; adopter?: string }, wanted: Wanted): Promise<boolean> {
+  const outcome = await link.call("LeaseService/Release", lease, wanted).catch((error) => error);
   return !ENDED.includes(reasonOf(outcome));
 }
 
-/** Takes a lease, and releases it unless the program has taken it over. */
+/** Acquires a lease, and releases it unless the application has received its secret. */
 export class LeaseRequest extends Claim {
-  secret = randomBytes(16).toString("hex");
-  protected heard = this.began;
-  /** The cluster may have the request, or still get it. */
+  secret = newSecret();
+  /** The cluster may have the request, or may still receive it. */
   #sent = false;
 
-  protected override heardAt(): number {
-    return this.heard;
+  constructor(
+    context: Context,
+    terms: Terms,
+    readonly ttlMs: number,
+  ) {
+    super(context, terms, terms.locks && terms.waitMs ? [`rate ${terms.paths}`] : terms.paths);
+  }
+
+  /** A rate can have any number of waiters. They have their own line, and only the first waits on the server. */
+  protected override blocksLine(): boolean {
+    return !!this.terms.locks || super.blocksLine();
   }
 
   protected async obtain(): Promise<void> {
-    const { terms, core } = this;
-    const [first, ...and] = terms.locks ?? terms.paths.map((path) => ({ path }));
-    const { link, traceparent } = terms;
-    const { label, host } = core.settings;
-    const request = { ...first, and, label, host, link, [TRACEPARENT]: traceparent, ttlMs: Math.round(terms.ttlMs!) };
-    for (let tries = 0; this.wanted(); ) {
-      const [cluster, sent] = [this.#chooseCluster(), now()];
-      // A short wait must notice a silent cluster in time to ask the others for their routes.
-      const timeoutMs = cluster.federated && terms.waitMs < RPC_TIMEOUT_MS ? RPC_TIMEOUT_MS : REPEAT_AFTER_MS;
-      this.#sent = true;
-      const rest = Math.round(Math.min(Math.max(this.began + terms.waitMs - sent, 1), 2e9));
-      const body = { ...request, secret: this.secret, waitMs: terms.waitMs === Infinity ? -1 : terms.waitMs && rest };
-      try {
-        return this.holding.add(await cluster.attempt("LeaseService/Acquire", body, undefined, timeoutMs));
-      } catch (error) {
-        if (isMove(error)) {
-          this.heard = now();
-          this.#sent = tries > 0; // a copy without an answer may still arrive
-          await this.target.redirect(error);
-          continue;
-        }
-        if (reasonOf(error) === "lease_ended") this.secret = randomBytes(16).toString("hex"); // it has lost its place
-        else if (!(error instanceof UnavailableError)) throw error;
-        else if (now() - sent > REPEAT_AFTER_MS - TICK_MS && cluster.answeredAt > sent) this.heard = now(); // a wait in the queue
-        await cluster.backOff(++tries);
-      }
+    while (this.wanted() && this.head() !== this) {
+      if (this.head().holding.queued && this.waitLeftMs() <= 0) throw timedOut();
+      await this.changed.wait(Math.max(this.waitLeftMs(), TICK_MS));
+    }
+    while (this.wanted()) {
+      const response = await this.#poll();
+      const lease = response?.queued ? await this.#waitInQueue() : response;
+      if (lease) return this.holding.add(lease);
     }
   }
 
-  /** A request that leaves a cluster is withdrawn there, and gets a new secret. So no secret has two leases. */
-  #chooseCluster(): Link {
-    if (this.#sent && this.target.isOutdated()) {
-      void release(this.core, this.target.link, this.secret);
-      this.secret = randomBytes(16).toString("hex");
+  protected async free(): Promise<boolean> {
+    const end = now() + this.context.settings.timeoutMs;
+    return !this.#sent || release(this.target.link, { secret: this.secret }, () => now() < end);
+  }
+
+  /** Returns nothing if the request must start over. */
+  async #poll(): Promise<Json> {
+    const link = this.#sent ? this.target.link : this.target.choose();
+    this.#sent = true;
+    try {
+      const wantedHere = () => this.wanted() && !this.target.isOutdated();
+      const response = await link.call("LeaseService/Acquire", { ...this.#request(), poll: true }, wantedHere);
+      link.decidedAt = now();
+      return response;
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) link.decidedAt = now();
+      if (!(error instanceof UnavailableError || isMove(error) || reasonOf(error) === "lease_ended")) throw error;
+      this.holding.queued = false;
+      if (reasonOf(error) !== "moving" && this.wanted()) this.#startOver();
+      if (isMove(error)) await this.target.redirect(error);
     }
-    return this.target.choose();
   }
 
-  override end(): Promise<boolean> {
-    if (this.wanted() && !this.granted) void this.giveBack(); // the request may be waiting at a node
-    return super.end();
+  /** Withdraws the request and replaces its secret, so that no secret has leases in two clusters. */
+  #startOver(): void {
+    void this.free();
+    this.secret = newSecret();
+    this.#sent = false;
   }
 
-  protected async giveBack(): Promise<boolean> {
-    return !this.#sent || release(this.core, this.target.link, this.secret);
+  /** Returns the lease, or nothing when it is time to poll again. */
+  async #waitInQueue(): Promise<Json> {
+    this.holding.queued = true;
+    this.wakeNext();
+    const pollAt = now() + Math.min(this.ttlMs / 4, MAX_POLL_MS, Math.max(this.waitLeftMs(), TICK_MS));
+    const ms = Math.min(LONG_POLL_MS, this.context.settings.timeoutMs / 2);
+    const lease = await this.target.link.longPoll("LeaseService/Acquire", this.#request(), ms);
+    if (!lease) await sleep(Math.max(pollAt - now(), 0));
+    return lease;
+  }
+
+  #request(): Json {
+    const { locks, paths, waitMs, link, traceparent } = this.terms;
+    const { label, host } = this.context.settings;
+    const [first, ...and] = locks ?? paths.map((path) => ({ path }));
+    const rest = Math.round(Math.min(Math.max(this.waitLeftMs(), 1), 2e9));
+    const times = { ttlMs: Math.round(this.ttlMs), waitMs: waitMs === Infinity ? -1 : waitMs && rest };
+    return { ...first, and, ...times, secret: this.secret, label, host, link, [TRACEPARENT]: traceparent };
   }
 }
 
-/** Extends a lease until the program releases it. */
+/** Adopts a lease, and extends it until the application releases it. */
 export class Adoption extends Claim {
-  readonly #request: Json;
+  readonly #lease: { secret: string; adopter: string; token?: string };
 
-  constructor(core: Core, id: number, secret: string, marginMs: number) {
-    super(core, id, { paths: ["the lease"], mode: { mode: "" }, waitMs: Infinity });
-    this.#request = { secret, ttlMs: Math.round(core.settings.ttlMs) };
-    this.marginMs = marginMs;
+  constructor(context: Context, secret: string, marginMs: number) {
+    super(context, { paths: ["the lease"], mode: { mode: "MODE_EXCLUSIVE" }, waitMs: Infinity, marginMs }, []);
+    this.#lease = { secret, adopter: newSecret() };
   }
 
   protected async obtain(): Promise<void> {
-    const answer = await this.#find().catch((error) => {
+    const response = await this.#find().catch((error) => {
       throw ENDED.includes(reasonOf(error)) ? new LockLostError(error.message, error.reason) : error;
     });
-    for (const grant of [answer, ...(answer.and ?? [])]) this.holding.add(grant);
-    this.terms.paths = [...this.holding.fences.keys()];
-    this.#request.token = answer.token;
+    for (const grant of [response, ...(response.and ?? [])]) this.holding.add(grant);
+    this.#lease.token = response.token;
     void this.#renew();
   }
 
-  protected async giveBack(): Promise<boolean> {
-    return !this.granted || release(this.core, this.target.link, this.#request.secret); // after a failure, the program may try again
+  protected async free(): Promise<boolean> {
+    const { link } = this.target;
+    return !this.granted || release(link, this.#lease, () => !link.removed); // a failed adoption leaves the lease to others
   }
 
-  /** A secret does not name its cluster, so this extends the lease at all of them. It is unknown only if all say so. */
+  /** A secret does not name its cluster, so this tries all of them. The lease is unknown only if none has it. */
   async #find(): Promise<Json> {
-    const { router } = this.core;
-    const outcomes = new Map<Link, { answer?: Json; lease?: Span; error?: unknown }>();
+    const { router } = this.context;
+    const outcomes = new Map<Link, { response?: Json; lease?: Span; error?: unknown }>();
     let searching = true;
     const ask = async (link: Link) => {
       outcomes.set(link, {});
       try {
-        outcomes.set(link, await this.#extend(link, () => searching && !link.removed));
+        outcomes.set(link, await this.#extend("Adopt", link, () => searching && !link.removed));
       } catch (error) {
         const mayBeElsewhere = reasonOf(error) === "lease_unknown" && (await link.isFederated());
         while (mayBeElsewhere && searching && !(await router.fetch(link))) await sleep(TICK_MS); // its table may have further clusters
         outcomes.set(link, { error });
       }
-      this.holding.changed.notify();
+      this.changed.notify();
     };
     try {
-      for (; this.wanted(); await this.holding.changed.wait(TICK_MS)) {
+      for (; this.wanted(); await this.changed.wait(TICK_MS)) {
         const [links, errors] = [router.links(), [] as unknown[]];
         for (const link of links) {
           if (!outcomes.has(link)) void ask(link);
-          const { answer, lease, error } = outcomes.get(link)!;
+          const { response, lease, error } = outcomes.get(link)!;
           if (error) errors.push(error);
-          else this.target.link = link; // it has the lease, or has not answered
-          if (!answer) continue;
+          else this.target.link = link; // it has the lease, or has not responded
+          if (!response) continue;
           this.holding.update({ lease });
-          return answer;
+          return response;
         }
         const telling = errors.filter((error) => reasonOf(error) !== "lease_unknown");
-        if (errors.length === links.length || telling.some((error) => ENDED.includes(reasonOf(error)))) throw telling[0] ?? errors[0];
+        const found = telling.some((error) => [...ENDED, "adopted"].includes(reasonOf(error)));
+        if (found || errors.length === links.length) throw telling[0] ?? errors[0];
       }
     } finally {
       searching = false;
@@ -142,19 +166,19 @@ export class Adoption extends Claim {
     throw this.target.unavailable();
   }
 
-  async #extend(link: Link, wanted: Wanted): Promise<{ answer: Json; lease: Span }> {
+  async #extend(method: "Adopt" | "Extend", link: Link, wanted: Wanted): Promise<{ response: Json; lease: Span }> {
     const sent = span();
-    const answer = await link.call("LeaseService/Extend", this.#request, wanted);
-    return { answer, lease: { ...sent, length: answer.validForMs ?? Infinity } };
+    const response = await link.call(`LeaseService/${method}`, { ...this.#lease, ttlMs: Math.round(this.context.settings.ttlMs) }, wanted);
+    return { response, lease: { ...sent, length: response.validForMs ?? 0 } };
   }
 
   async #renew(): Promise<void> {
     const { holding } = this;
-    for (let due = span(this.core.settings.ttlMs / 6); this.wanted() && !holding.state.mustStop; await holding.changed.wait(TICK_MS)) {
+    for (let due = span(this.context.settings.ttlMs / 6); this.wanted() && !holding.state.mustStop; await holding.changed.wait(TICK_MS)) {
       if (left(due)) continue;
       due = span(due.length);
       holding.update({}); // the machine may have been suspended
-      const extended = this.#extend(this.target.link, this.wanted).then(({ lease }) => holding.update({ lease }));
+      const extended = this.#extend("Extend", this.target.link, this.wanted).then(({ lease }) => holding.update({ lease }));
       await extended.catch((error) => {
         if (error.reason === "revoked") holding.revoke(error.message);
         else if (ENDED.includes(error.reason)) holding.end(error.message, error.reason);

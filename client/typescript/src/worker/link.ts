@@ -14,6 +14,7 @@ export const RPC_TIMEOUT_MS = 3000; // a node itself retries for 2 s
 const SUSPECT_AFTER_MS = 750;
 const PROBE_EVERY_MS = 200;
 const HEAD_START_MS = 100;
+const MAX_LONG_POLLS = 4;
 const STATUS_LASTS_MS = 30_000;
 
 export type Wanted = () => boolean;
@@ -55,8 +56,8 @@ export class Link {
   cluster: string;
   federated = false;
   removed = false;
-  /** When a node last said that the cluster has a quorum. */
-  answeredAt = -Infinity;
+  /** When the cluster last queued or decided a request of this client. */
+  decidedAt = -Infinity;
   epoch = "";
   readonly breaker = new Breaker(() => this.#isUp());
   readonly #config: Config;
@@ -64,6 +65,7 @@ export class Link {
   readonly #moved = new Signal();
   readonly #slots = new Semaphore(CONNECTIONS);
   #endpoints: readonly string[];
+  #longPolls = 0;
   #interruptions = 0;
   #nodes: Node[] = [];
   #node?: Node;
@@ -92,7 +94,7 @@ export class Link {
     const { endpoints, onlyEndpoints } = this.#config;
     this.cluster = cluster;
     this.federated = true;
-    if (endpoints.length && onlyEndpoints) return;
+    if (onlyEndpoints) return;
     this.#endpoints = [...endpoints, ...addresses.filter(isAddress)];
     this.#know([...this.#nodes.map((node) => node.address), ...this.#endpoints]);
   }
@@ -138,13 +140,36 @@ export class Link {
     const node = await this.#choose();
     try {
       const answer = await node.post(this.#exchange(node, { method, body, session, timeoutMs }));
-      if (body.consistency) return answer; // a stale read needs no leader
       node.failure = undefined;
       this.breaker.served();
       return answer;
     } catch (error) {
       throw this.#failed(node, error as Error);
     }
+  }
+
+  /** Sends a read that needs no leader to one node after another, until one serves it. */
+  async readStale(method: string): Promise<Json> {
+    const request = { method, body: { consistency: { staleNs: -1 } }, timeoutMs: RPC_TIMEOUT_MS };
+    for (const node of new Set([await this.#choose(), ...this.#nodes])) {
+      if (node.answeredAt < 0) await this.#probe(node); // verifies that it belongs to this cluster
+      if (node.answeredAt < 0 || this.#closed) continue;
+      try {
+        return await node.post(this.#exchange(node, request));
+      } catch (error) {
+        this.#failed(node, error as Error);
+      }
+    }
+    throw this.unavailable();
+  }
+
+  /** Sends a request that blocks on the server. It returns nothing after `ms`, after a failure, or if too many are open. */
+  async longPoll(method: string, body: Json, ms: number): Promise<Json> {
+    if (!this.#node || this.#longPolls >= MAX_LONG_POLLS) return undefined;
+    this.#longPolls++;
+    const response = await this.#node.post({ method, body, timeoutMs: ms, onSilence() {} }).catch(() => {});
+    this.#longPolls--;
+    return response;
   }
 
   /** Yields the messages of a stream, and throws at its end. */
@@ -164,7 +189,7 @@ export class Link {
   /** Sends the cheapest request that needs a quorum. Wrong credentials and a quota that is used up are no outage. */
   async #isUp(): Promise<boolean> {
     if (this.#closed || this.removed) return true; // or the probes would never end
-    if (this.federated) this.listener.askAround(this);
+    if (this.federated || !this.epoch) this.listener.askAround(this);
     const outcome = await this.attempt("ClusterService/ListMembers", {}).catch((error) => error);
     return !(outcome instanceof UnavailableError) || reasonOf(this.#node?.failure) === "busy";
   }
@@ -256,7 +281,7 @@ export class Link {
     node.leadsIn = status.serving ? Number(status.term) : 0;
     node.failure = status.quorum ? undefined : new UnavailableError("the node reaches no majority of the cluster");
     const before = this.epoch;
-    if (status.quorum) [this.answeredAt, this.epoch] = [now(), `${status.clusterId}/${status.epoch}`];
+    if (status.quorum) this.epoch = `${status.clusterId}/${status.epoch}`;
     if (this.#node && before && before !== this.epoch) this.#move(node); // watches may be waiting for a position of the old epoch
     const { onlyEndpoints } = this.#config;
     if (status.members && !onlyEndpoints) this.#know([...this.#endpoints, ...status.members.map((member: Json) => member.address)]);

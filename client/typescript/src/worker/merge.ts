@@ -1,10 +1,9 @@
 // Makes one watch of those at all clusters that have a part of its scope.
 
 import type { LockEvent } from "../types.js";
-import type { Core } from "./core.js";
 import type { Link } from "./link.js";
-import { isMove, pause } from "./router.js";
-import { byBytes, isCovered, type Scope } from "./routes.js";
+import { isMove, pause, type Router } from "./router.js";
+import { byBytes, placesIn, type Scope } from "./routes.js";
 import { Signal } from "./signal.js";
 import { eventOf, Reader } from "./watch.js";
 
@@ -23,25 +22,23 @@ export class Merge {
   #closed = false;
 
   constructor(
-    readonly core: Core,
+    readonly router: Router,
     readonly scope: Scope,
   ) {}
 
   /** Returns the next events, or none once the watch is closed. */
   async next(): Promise<LockEvent[]> {
-    const { core, scope } = this;
+    const { router, scope } = this;
     while (!this.#events.length && !this.#closed) {
       if (this.#error) throw this.#error;
-      if (!this.#readers.length) {
-        this.#readers = [...core.router.linksFor(scope)].map((link) => new Reader(core.topics(link), ...scope, this.#changed));
-      }
+      if (!this.#readers.length) this.#readers = [...router.linksFor(scope)].map((link) => new Reader(link, scope, this.#changed));
       this.#collect();
       if (this.#mustRestart()) {
         await this.#restart();
         continue;
       }
       for (const reader of this.#readers) reader.resume();
-      if (!this.#events.length) await this.#changed.wait(core.router.table ? CHECK_ROUTES_EVERY_MS : Infinity);
+      if (!this.#events.length) await this.#changed.wait(router.table || !this.#listed ? CHECK_ROUTES_EVERY_MS : Infinity);
     }
     return this.#events.splice(0);
   }
@@ -52,20 +49,38 @@ export class Merge {
   }
 
   #collect(): void {
+    if (this.#hasListings() && this.#isCovered()) this.#list();
+    for (const { listing, events, link } of this.#readers) {
+      if (!listing) for (const event of events.splice(0)) this.#passOn(link, event);
+    }
+  }
+
+  /** Reports whether every reachable cluster has sent its listing. One that is down must not hold back the others. */
+  #hasListings(): boolean {
+    const missing = this.#readers.filter(({ listing }) => !listing);
+    return missing.length < this.#readers.length && missing.every(({ after, link }) => !after && link.breaker.isOpen);
+  }
+
+  /** Reports whether each path is in exactly one listing, or belongs to a cluster that is down. */
+  #isCovered(): boolean {
+    const tables = this.#readers.flatMap(({ listing }) => (listing ? [listing.table] : []));
+    const down = this.#readers.flatMap(({ listing, link }) => (listing ? [] : link.cluster));
+    return placesIn(this.scope, tables).every((place) => {
+      const listings = tables.filter((table) => table?.serves(place) ?? true).length; // one without a table has every path
+      return listings ? listings === 1 : down.includes(this.router.table?.at(place).cluster ?? "");
+    });
+  }
+
+  /** An incomplete listing lacks "current". The watch restarts when the missing cluster returns. */
+  #list(): void {
     const [path] = this.scope;
-    const listings = this.#readers.flatMap((reader) => reader.listing ?? []);
-    const tables = listings.map((listing) => listing.table);
-    if (listings.length === this.#readers.length && isCovered(this.scope, tables)) {
-      const locks = listings.flatMap((listing) => listing.locks);
-      if (listings.length > 1) locks.sort((a, b) => byBytes(a.path, b.path));
-      for (const event of [eventOf("reset", { path }), ...locks, eventOf("current", { path })]) this.#events.push(event);
-      this.#listed = true;
-      this.#restarts = 0;
-      for (const reader of this.#readers) reader.listing = undefined;
-    }
-    for (const { listing, events, topics } of this.#readers) {
-      if (!listing) for (const event of events.splice(0)) this.#passOn(topics.link, event);
-    }
+    const locks = this.#readers.flatMap(({ listing }) => listing?.locks ?? []);
+    if (this.#readers.length > 1) locks.sort((a, b) => byBytes(a.path, b.path));
+    for (const event of [eventOf("reset", { path }), ...locks]) this.#events.push(event);
+    if (this.#readers.every(({ listing }) => listing)) this.#events.push(eventOf("current", { path }));
+    for (const reader of this.#readers) reader.listing = undefined;
+    this.#listed = true;
+    this.#restarts = 0;
   }
 
   #passOn(link: Link, event: LockEvent): void {
@@ -80,25 +95,25 @@ export class Merge {
 
   #mustRestart(): boolean {
     const readers = this.#readers;
-    if (readers.every(({ listing }) => listing) || readers.some(({ error, listing }) => error || (this.#listed && listing))) return true;
-    return readers.some(({ topics: { link } }) => link.breaker.isSuspicious && !this.core.router.linksFor(this.scope).has(link));
+    if (this.#hasListings() || readers.some(({ error, listing }) => error || (this.#listed && listing))) return true;
+    return readers.some(({ link }) => link.breaker.isSuspicious && !this.router.linksFor(this.scope).has(link));
   }
 
   async #restart(): Promise<void> {
-    const { router } = this.core;
+    const { router } = this;
     const readers = this.#readers.splice(0);
     for (const reader of readers) reader.leave();
     this.#listed = false;
     this.#confirmed.clear();
     this.#restarts++;
-    for (const { error, listing, topics } of readers) {
+    for (const { error, listing, link } of readers) {
       if (error && !isMove(error)) {
         this.#error = error;
         return;
       }
-      if (error) await router.fetch(topics.link, { replace: true });
+      if (error) await router.fetch(link, { replace: true });
       else if (listing?.table) router.offer(listing.table);
-      if (error && this.#restarts > 2) router.askAround(topics.link);
+      if (error && this.#restarts > 2) router.askAround(link);
     }
     await pause(this.#restarts);
     if (this.#restarts !== UNCONFIRMED_AFTER) return;

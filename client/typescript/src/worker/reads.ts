@@ -1,10 +1,8 @@
 // Values, holders and waiters.
 
-import { now } from "../clock.js";
 import type { LockState, Party, Value } from "../types.js";
 import type { Json } from "./http.js";
 import type { Link, Wanted } from "./link.js";
-import type { Session } from "./session.js";
 
 export function valueOf({ value }: Json = {}): Value {
   const data = Buffer.from(value?.data ?? "", "base64");
@@ -29,31 +27,18 @@ export async function explain(link: Link, path: string, wanted: Wanted): Promise
 }
 
 /** Returns a clause about the first holder that is in the way, or nothing. */
-export async function nameHolders(link: Link, paths: string[], isOwn: (session: string) => boolean, wanted: Wanted): Promise<string> {
+export async function nameHolders(link: Link, paths: string[], ownSession: string | undefined, wanted: Wanted): Promise<string> {
   for (const path of [...paths.slice(0, 4), paths[0]!.replace(/\/[^/]*$/, "")]) {
     const { lock, waiters, party } = await explanation(link, path, 1, wanted);
     const grant = lock.holders?.[0] ?? waiters[0]?.blockers?.find((one: Json) => one.holder)?.holder;
     if (!grant) continue;
     const { ms, label } = party(grant);
-    const own = isOwn(grant.session) ? ", which is this process" : "";
+    const own = ownSession && grant.session === ownSession ? ", which is this process" : "";
     return `; ${grant.path ?? path} has been held for ${Math.round(ms / 1000)} s by ${label || "a process that has ended"}${own}`;
   }
   return "";
 }
 
 export async function getValue(link: Link, path: string, wanted: Wanted): Promise<Value> {
-  const { locks = [] } = (await link.call("LockService/ListLocks", { prefix: path, limit: 1 }, wanted)).lockList;
-  return valueOf(locks.find((lock: Json) => lock.path === path));
-}
-
-/** wantedHere counts only until the write is sent. After that, it must stay with its cluster, or it could take effect twice. */
-export async function setValue(session: Session, body: Json, wanted: Wanted, wantedHere = wanted): Promise<bigint> {
-  session.writing++;
-  try {
-    await session.untilOpen(wantedHere);
-    return BigInt((await session.send("LockService/SetValue", body, wanted)).valueSet.version ?? 0);
-  } finally {
-    session.writing--;
-    session.idleSince = now();
-  }
+  return valueOf((await link.call("LockService/GetLock", { path }, wanted)).lockInfo.lock);
 }

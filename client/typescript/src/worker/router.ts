@@ -1,10 +1,10 @@
-// Decides which cluster gets a request. Without a federation, that is always the configured one, and nothing here sends anything.
+// Decides which cluster gets a request. Without a federation, that is always the configured one.
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { now } from "../clock.js";
 import { type LockstepError, UnavailableError } from "../errors.js";
-import type { Config } from "../types.js";
-import { Link, type Listener, reasonOf, RPC_TIMEOUT_MS, type Wanted } from "./link.js";
+import type { Settings } from "../protocol.js";
+import { Link, type Listener, reasonOf, type Wanted } from "./link.js";
 import { placeOf, placesIn, type Scope, Table } from "./routes.js";
 
 const TABLE_LASTS_MS = 60_000;
@@ -30,24 +30,24 @@ export class Router implements Listener {
   #askedAroundAt = -Infinity;
 
   constructor(
-    readonly config: Config,
+    readonly settings: Settings,
     log: Link["log"],
     readonly onChange: () => void,
   ) {
-    this.home = new Link(config, log, this);
+    this.home = new Link(settings.config, log, this);
   }
 
   linkFor(path: string): Link {
-    return this.table ? this.#links.get(this.table.at(placeOf(path)).cluster)! : this.home;
+    return this.table ? this.#linkTo(this.table.at(placeOf(path)).cluster) : this.home;
   }
 
   linksFor(scope: Scope): Set<Link> {
     const { table } = this;
-    return new Set(table ? placesIn(scope, [table]).map((place) => this.#links.get(table.at(place).cluster)!) : [this.home]);
+    return new Set(table ? placesIn(scope, [table]).map((place) => this.#linkTo(table.at(place).cluster)) : [this.home]);
   }
 
   links(): Link[] {
-    const present = [...this.#links.values()].filter((link) => !link.removed);
+    const present = [...(this.table?.clusters.keys() ?? [])].map((cluster) => this.#linkTo(cluster)).filter((link) => !link.removed);
     return present.length ? present : [this.home];
   }
 
@@ -69,24 +69,27 @@ export class Router implements Listener {
   offer(table: Table, { replace = false } = {}): void {
     const old = this.table;
     if (table === old || (old?.confirmed && !(table.confirmed && (replace || table.hasNewsFor(old))))) return;
-    if (!old) this.#links.set(table.cluster, this.home);
+    // An unrelated cluster with the same CA must never get a lock request.
+    if (old?.confirmed ? table.federation !== old.federation : !table.clusters.has(this.home.cluster || table.cluster)) return;
+    this.home.cluster ||= table.cluster;
     for (const [cluster, { addresses = [], stage = 0 }] of table.clusters) {
-      const link = this.#links.get(cluster) ?? new Link({ ...this.config, endpoints: [], cluster }, this.home.log, this);
-      this.#links.set(cluster, link);
+      const link = this.#linkTo(cluster);
       link.join(cluster, addresses);
       link.removed = stage % 3 === REMOVED;
     }
     this.table = table;
-    if (!old || !table.hasNewsFor(old)) return;
-    for (const link of this.#links.values()) link.interruptIfSilent();
+    if (old ? !table.hasNewsFor(old) : table.cluster === this.home.cluster) return;
+    for (const link of [this.home, ...this.#links.values()]) link.interruptIfSilent();
     this.onChange();
   }
 
   /** Asks other clusters whether one that does not serve its ranges still has them. */
   askAround(failing: Link): void {
+    if (!this.table && (failing !== this.home || !failing.cluster)) return;
     if (now() - this.#askedAroundAt < (failing.breaker.isOpen ? ASK_AROUND_IN_OUTAGE_EVERY_MS : ASK_AROUND_EVERY_MS)) return;
     this.#askedAroundAt = now();
-    const others = this.links().filter((link) => link !== failing);
+    const known = this.table ? this.links() : [...this.settings.otherClusters.keys()].map((cluster) => this.#linkTo(cluster));
+    const others = known.filter((link) => link !== failing);
     const ranked = others.map((link) => ({ link, rank: Number(link.breaker.isSuspicious) + Math.random() }));
     for (const { link } of ranked.sort((a, b) => a.rank - b.rank).slice(0, CLUSTERS_ASKED)) void this.fetch(link);
   }
@@ -96,11 +99,19 @@ export class Router implements Listener {
     if (now() - this.#fetchedAt > TABLE_LASTS_MS) void this.fetch(link);
   }
 
+  #linkTo(cluster: string): Link {
+    if (cluster === this.home.cluster) return this.home;
+    if (!this.#links.has(cluster)) {
+      const route = this.settings.otherClusters.get(cluster) ?? { endpoints: [], onlyEndpoints: false };
+      this.#links.set(cluster, new Link({ ...this.settings.config, ...route, cluster }, this.home.log, this));
+    }
+    return this.#links.get(cluster)!;
+  }
+
   async #read(link: Link): Promise<Table | undefined> {
-    const end = now() + RPC_TIMEOUT_MS;
-    const answer = await link.call("ClusterService/GetRoutes", { consistency: { staleNs: -1 } }, () => now() < end).catch(() => {});
+    const response = await link.readStale("ClusterService/GetRoutes").catch(() => {});
     this.#fetching.delete(link);
-    return answer?.routes.table && new Table(answer.routes.table);
+    return response?.routes.table && new Table(response.routes.table);
   }
 }
 

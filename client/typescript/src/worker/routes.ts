@@ -29,6 +29,7 @@ export const byBytes = (a: string, b: string) => Buffer.compare(Buffer.from(a), 
 /** What one cluster knows: the truth about its own ranges, and a hint about the others. It never changes. */
 export class Table {
   readonly cluster: string;
+  readonly federation: string;
   readonly confirmed: boolean;
   readonly clusters: Map<string, Json>;
   /** By prefix, the last slots first. */
@@ -36,6 +37,7 @@ export class Table {
 
   constructor(message: Json) {
     this.cluster = message.cluster;
+    this.federation = message.federation;
     this.confirmed = !!message.confirmed;
     this.clusters = new Map(message.clusters.map((cluster: Json) => [cluster.name, cluster]));
     for (const { range, cluster, number = 0 } of message.routes ?? []) {
@@ -69,9 +71,4 @@ export function placesIn([path, recursive]: Scope, tables: (Table | undefined)[]
     if (path === "/" || path === prefix) for (const { first } of routes) found.push([prefix, first]);
   }
   return found;
-}
-
-/** Reports whether the listings with these tables have each path of a scope exactly once. One without a table has all. */
-export function isCovered(scope: Scope, tables: (Table | undefined)[]): boolean {
-  return placesIn(scope, tables).every((place) => tables.filter((table) => table?.serves(place) ?? true).length === 1);
 }

@@ -5,7 +5,7 @@ import { HOLD_FACTOR, left, now, type Span, span } from "../clock.js";
 import { ConfigError, DeniedError, LockstepError, RejectedError, UnavailableError } from "../errors.js";
 import type { Message, Settings } from "../protocol.js";
 import type { Holding } from "./holding.js";
-import { CONNECTIONS, errorFor, type Json } from "./http.js";
+import { CONNECTIONS, errorFor, type Json, nanoseconds, ordinal, word } from "./http.js";
 import { type Link, reasonOf, RPC_TIMEOUT_MS, type Wanted } from "./link.js";
 import { Semaphore, Signal } from "./signal.js";
 
@@ -14,6 +14,7 @@ const GRACE = 0.05; // of the TTL; clocks that are off by 1 % need 2 %
 const KEEPALIVE_MS = 500;
 const MAX_HEARTBEAT_INTERVAL_MS = 10_000;
 const TICK_MS = 250; // timers do not notice that the machine was suspended
+const IDLE_LASTS_MS = 60_000;
 const GONE = ["session_unknown", "session_expired", "wrong_credential"];
 const WAIT_ENDS: Record<string, [string, string, string]> = {
   wait_timed_out: ["aborted", "others held the lock until the wait was over", "timed_out"],
@@ -22,29 +23,23 @@ const WAIT_ENDS: Record<string, [string, string, string]> = {
   forbidden: ["permission_denied", "your principal has lost the permission to acquire it", "forbidden"],
 };
 
-/** Turns END_REASON_HOLD_EXPIRED into hold_expired. */
-export const word = (name = "") => name.split("_").slice(2).join("_").toLowerCase();
-
-export const nanoseconds = (ms: number) => Math.round(ms * 1e6);
-
-const ordinal = (position: Json) => (BigInt(position?.index ?? 0) << 32n) + BigInt(position?.n ?? 0);
-
 const always = () => true;
 
 let sessions = 0;
 
 export class Session {
   readonly number = ++sessions;
-  readonly holdings = new Set<Holding>();
+  readonly ttlMs: number;
   /** The ID that the cluster assigned, or "" until the session is open. */
   id = "";
   validity = span();
   heardAt = -Infinity;
-  answeredAt = -Infinity;
-  idleSince = now();
-  over = false;
-  waiting = 0;
-  writing = 0;
+  #over = false;
+  #usedAt = now();
+  #writes = 0;
+  readonly #holdings = new Set<Holding>();
+  /** The releases and withdrawals in flight, by owner. */
+  readonly #freeing = new Map<number, Promise<unknown>>();
   readonly #changed = new Signal();
   readonly #ended = new Signal();
   readonly #unanswered = new Set<number>();
@@ -63,32 +58,50 @@ export class Session {
 
   constructor(
     readonly link: Link,
-    readonly ttlMs: number,
     settings: Settings,
     readonly announce: (message: Message) => void,
   ) {
+    this.ttlMs = settings.ttlMs;
     void this.#run(settings);
   }
 
-  /** Returns when the session is open or over. It throws an UnavailableError once that is no longer wanted. */
-  async untilOpen(wanted: Wanted): Promise<void> {
-    while (!this.over && !this.#header) {
-      if (!wanted()) throw this.link.unavailable();
-      await this.#changed.wait(TICK_MS);
+  /** An idle session that may have expired is replaced, because a write in it would have an unknown outcome. */
+  isUsable(): boolean {
+    return !this.#over && (this.#isBusy() || left(this.validity) > 0);
+  }
+
+  /** `wantedHere` counts only until the write is sent. After that it must stay with its cluster, or it could take effect twice. */
+  async setValue(body: Json, wanted: Wanted, wantedHere = wanted): Promise<bigint> {
+    this.#writes++;
+    try {
+      while (!this.#over && !this.#header) {
+        if (!wantedHere()) throw this.link.unavailable();
+        await this.#changed.wait(TICK_MS);
+      }
+      return BigInt((await this.#send("LockService/SetValue", body, wanted)).valueSet.version ?? 0);
+    } finally {
+      this.#writes--;
     }
+  }
+
+  async extend(holding: Holding, holdMs: number, wanted: Wanted): Promise<void> {
+    const hold = span(holdMs * HOLD_FACTOR);
+    const holdNs = nanoseconds(holdMs);
+    for (const path of holding.paths) await this.#send("LockService/Extend", { ...holding.identify(path), holdNs }, wanted);
+    if (left(hold) > left(holding.state.hold)) holding.update({ hold });
   }
 
   /**
    * Has a request take effect at most once. It throws an UnavailableError if the session is over, or if the response is no longer
    * wanted. A later request then cancels this one.
    */
-  send(method: string, body: Json, wanted: Wanted): Promise<Json> {
+  #send(method: string, body: Json, wanted: Wanted): Promise<Json> {
     return this.#numbered("ordinary", wanted, (header) => this.call(method, { ...body, header }, wanted));
   }
 
   async call(method: string, body: Json, wanted: Wanted): Promise<Json> {
     try {
-      return await this.link.call(method, body, () => !this.over && wanted(), this.#header);
+      return await this.link.call(method, body, () => !this.#over && wanted(), this.#header);
     } catch (error) {
       if (!GONE.includes(reasonOf(error))) throw error;
       this.#expire();
@@ -96,15 +109,28 @@ export class Session {
     }
   }
 
-  /** Asks for locks. The outcome goes to the holding. */
-  acquire(holding: Holding, body: Json, wanted: Wanted): void {
-    this.#numbered("ordinary", wanted, (header) => this.#ask(holding, { ...body, header })).catch((error) => {
+  /** Requests locks. The outcome goes to the holding. */
+  async acquire(holding: Holding, body: () => Json): Promise<void> {
+    const wanted = () => !holding.settled;
+    this.#holdings.add(holding);
+    await this.#freeing.get(holding.owner); // or the request could re-enter a grant that is being released
+    try {
+      await this.#numbered("ordinary", wanted, (header) => this.#ask(holding, { ...body(), header }));
+    } catch (error) {
       this.#settle(holding, error instanceof UnavailableError ? undefined : error);
-    });
+    }
   }
 
-  /** Withdraws a request, or releases its grants. It returns false if the service had taken one of them away. */
+  /** Withdraws a request, or releases its grants. It returns false if the server had already ended one. */
   async free(holding: Holding): Promise<boolean> {
+    const freed = Promise.all([this.#free(holding), this.#freeing.get(holding.owner)]);
+    this.#freeing.set(holding.owner, freed);
+    const [intact] = await freed;
+    if (this.#freeing.get(holding.owner) === freed) this.#freeing.delete(holding.owner);
+    return intact;
+  }
+
+  async #free(holding: Holding): Promise<boolean> {
     let intact = true;
     if (!holding.sequence) holding.settle(); // it was never sent
     while (!holding.settled && !holding.queued) await holding.changed.wait();
@@ -114,26 +140,32 @@ export class Session {
     }
     while (!holding.settled) await holding.changed.wait();
     for (const path of holding.fences.keys()) {
-      this.#grants.delete(holding.names(path).token);
-      if (!(await this.#insist("LockService/Release", holding.names(path)))) intact = false;
+      this.#grants.delete(holding.identify(path).token);
+      if (!(await this.#insist("LockService/Release", holding.identify(path)))) intact = false;
     }
-    this.holdings.delete(holding);
-    this.idleSince = now();
+    this.#holdings.delete(holding);
     return intact;
   }
 
   /** Frees all that the session has, also after an outage, during which it does not expire. Nothing may rely on it any longer. */
   async end(): Promise<void> {
+    if (this.#over) return;
     const header = { sequence: this.#sequence + 1, acknowledgedThrough: this.#sequence };
     this.#expire();
     if (this.#header) await this.link.call("SessionService/EndSession", { header }, () => !this.link.removed, this.#header).catch(() => {});
   }
 
+  #isBusy(): boolean {
+    return this.#holdings.size > 0 || this.#writes > 0;
+  }
+
+  readonly #isNeeded = () => this.#isBusy() || now() - this.#usedAt < IDLE_LASTS_MS;
+
   /** Urgent requests free something, and do not wait behind the others. */
   #numbered<T>(turn: "ordinary" | "urgent", wanted: Wanted, send: (header: Json) => Promise<T>): Promise<T> {
     return this.#turns[turn].run(async () => {
-      while (!this.over && (!this.#header || this.#sequence - this.#acknowledged() >= WINDOW)) await this.#changed.wait();
-      if (this.over) throw this.#rejection ?? new UnavailableError("the session has ended");
+      while (!this.#over && (!this.#header || this.#sequence - this.#acknowledged() >= WINDOW)) await this.#changed.wait();
+      if (this.#over) throw this.#rejection ?? new UnavailableError("the session has ended");
       if (!wanted()) throw this.link.unavailable();
       const sequence = ++this.#sequence;
       this.#unanswered.add(sequence);
@@ -147,12 +179,12 @@ export class Session {
 
   /** Sends a request that is harmless to repeat, even if the credentials fail for a while. It returns null for a rejection. */
   async #insist(method: string, body: Json): Promise<Json> {
-    while (!this.over) {
+    while (!this.#over) {
       try {
         return await this.#numbered("urgent", always, (header) => this.call(method, { ...body, header }, always));
       } catch (error) {
         if (error instanceof RejectedError && !(error instanceof DeniedError)) return null;
-        if (!this.over) await this.#ended.wait(1000);
+        if (!this.#over) await this.#ended.wait(1000);
       }
     }
     return {};
@@ -164,7 +196,6 @@ export class Session {
     holding.sequence = body.header.sequence;
     holding.sent = span();
     this.#asking.set(holding.sequence, holding);
-    if (holding.waitUntil) body.waitNs = nanoseconds(Math.max(holding.waitUntil - now(), 1));
     while (open()) {
       try {
         await this.call("LockService/Acquire", body, open);
@@ -184,7 +215,8 @@ export class Session {
 
   #answered(sequence: number): void {
     if (!this.#unanswered.delete(sequence)) return;
-    this.answeredAt = now();
+    this.#usedAt = now();
+    this.link.decidedAt = now();
     this.#changed.notify();
   }
 
@@ -194,9 +226,9 @@ export class Session {
   }
 
   #expire(): void {
-    if (this.over) return;
-    this.over = true;
-    for (const holding of this.holdings) {
+    if (this.#over) return;
+    this.#over = true;
+    for (const holding of this.#holdings) {
       holding.end("its session has ended", "session_expired");
       this.#settle(holding, this.#rejection);
     }
@@ -218,7 +250,7 @@ export class Session {
     const [secret, sent] = [randomBytes(18), span(this.ttlMs * (1 - GRACE))];
     const body = { secret: secret.toString("base64"), ttlNs: nanoseconds(this.ttlMs), graceNs: nanoseconds(this.ttlMs * GRACE) };
     try {
-      const { session } = (await this.call("SessionService/OpenSession", { ...body, label, host }, always)).sessionOpened;
+      const { session } = (await this.call("SessionService/OpenSession", { ...body, label, host }, this.#isNeeded)).sessionOpened;
       this.id = session;
       this.link.log("debug", `opened session ${session} with a TTL of ${this.ttlMs} ms`);
       this.#header = `${session}.${secret.toString("hex")}`;
@@ -226,7 +258,7 @@ export class Session {
       if (!(error instanceof UnavailableError)) this.#rejection = error;
       this.#expire();
     }
-    if (this.over) return;
+    if (this.#over) return;
     this.#validate(sent);
     this.#changed.notify();
     await Promise.all([this.#follow(), this.#sendHeartbeats(sent)]);
@@ -234,7 +266,8 @@ export class Session {
 
   async #sendHeartbeats(sent: Span): Promise<void> {
     const interval = Math.min(this.ttlMs / 6, MAX_HEARTBEAT_INTERVAL_MS);
-    for (let tries = 0; !this.over; ) {
+    for (let tries = 0; !this.#over; ) {
+      if (!this.#isNeeded()) return this.end();
       const dueIn = interval - (sent.length - left(sent));
       if (dueIn > 0) {
         await this.#ended.wait(Math.min(dueIn, TICK_MS));
@@ -252,7 +285,7 @@ export class Session {
     const [result] = (await this.link.attempt("SessionService/SendHeartbeats", {}, this.#header, timeoutMs)).heartbeatReply.results;
     if (result.state === "STATE_GONE") this.#expire();
     if (result.state === "STATE_NOT_BOUND") this.#stream.abort(); // the next stream binds the session, or learns why it cannot
-    if (result.state !== "STATE_ALIVE" || this.over) return false;
+    if (result.state !== "STATE_ALIVE" || this.#over) return false;
     this.#heartbeat = { needs: ordinal(result.grantsPosition), validity };
     this.#advance(this.#position);
     return true;
@@ -261,7 +294,7 @@ export class Session {
   #handle(error: unknown): void {
     if (!(error instanceof LockstepError)) throw error;
     if (GONE.includes(error.reason)) this.#expire();
-    else if (error instanceof ConfigError || error instanceof DeniedError) for (const holding of this.holdings) holding.reject(error);
+    else if (error instanceof ConfigError || error instanceof DeniedError) for (const holding of this.#holdings) holding.reject(error);
   }
 
   /** A heartbeat counts only when the client knows all changes to the grants before it. */
@@ -274,7 +307,7 @@ export class Session {
 
   async #follow(): Promise<void> {
     const request = { method: "SessionService/Follow", body: { keepaliveMs: KEEPALIVE_MS }, session: this.#header };
-    for (let tries = 0; !this.over; await this.link.backOff(++tries)) {
+    for (let tries = 0; !this.#over; await this.link.backOff(++tries)) {
       this.#stream = new AbortController();
       try {
         for await (const message of this.link.stream({ ...request, timeoutMs: RPC_TIMEOUT_MS, signal: this.#stream.signal })) {

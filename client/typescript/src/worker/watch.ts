@@ -1,213 +1,200 @@
-// Follows the changes of locks, through changes of the node. Equal watches share a stream.
+// Carries all watches of one cluster on one stream, across node changes.
 
-import { UnavailableError } from "../errors.js";
+import { randomUUID } from "node:crypto";
+import { ExhaustedError, UnavailableError } from "../errors.js";
 import type { LockEvent } from "../types.js";
-import { errorFor, type Json } from "./http.js";
+import { errorFor, type Json, ordinal, word } from "./http.js";
 import type { Link } from "./link.js";
 import { valueOf } from "./reads.js";
-import { Table } from "./routes.js";
-import { word } from "./session.js";
+import { type Scope, Table } from "./routes.js";
 import type { Signal } from "./signal.js";
 
 const CONFIRM_MS = 3000; // the link checks the epoch after a shorter silence
 const REOPEN_AFTER_MS = 6000;
 const MAX_BUFFER = 4096;
+const MAX_TOPICS = 1024;
 const REJECTIONS: Record<string, string> = { invalid: "invalid_argument", forbidden: "permission_denied", quota: "resource_exhausted" };
 
 export function eventOf(kind: string, of: Json): LockEvent {
   return { kind, path: of.path ?? "", token: BigInt(of.token ?? of.holders?.[0].token ?? 0), value: valueOf(of), reason: word(of.reason) };
 }
 
-/** Packs a position into one number. No listing has the position 0. */
-const packed = ({ index = 0, n = 0 }: Json = {}) => (BigInt(index) << 32n) | BigInt(n);
-const unpacked = (position: bigint) => ({ index: String(position >> 32n), n: Number(BigInt.asUintN(32, position)) });
+const streams = new WeakMap<Link, Stream>();
 
-/** One watch at one cluster. With a full buffer it leaves its subscription, so a slow program delays nobody. */
+/** One application watch at one cluster. It leaves the stream while its buffer is full, so it never delays others. */
 export class Reader {
-  readonly scope: string;
-  subscription?: Subscription;
-  /** It has had all events up to here, in `epoch`. 0 asks for a listing. */
+  /** It has received all events up to this position. 0 requests a listing. */
   after = 0n;
   epoch = "";
   error?: unknown;
-  /** It comes before the events. It has a table if other clusters may have a part of the scope. */
+  /** It precedes the events. It has a table if other clusters may own part of the scope. */
   listing?: { locks: LockEvent[]; table?: Table };
+  topic?: Topic;
   readonly events: LockEvent[] = [];
+  readonly #stream: Stream;
+  #unconfirmed = false;
 
   constructor(
-    readonly topics: Topics,
-    readonly path: string,
-    readonly recursive: boolean,
+    readonly link: Link,
+    readonly scope: Scope,
     readonly changed: Signal,
   ) {
-    this.scope = `${recursive} ${path}`;
+    this.#stream = streams.get(link) ?? new Stream(link);
+    streams.set(link, this.#stream);
   }
 
   resume(): void {
-    if (!this.subscription && !this.listing) this.topics.subscribe(this);
+    if (!this.listing) this.#stream.add(this);
   }
 
-  leave(): void {
-    this.subscription?.remove(this);
+  leave(error?: unknown): void {
+    this.error ??= error;
+    this.#stream.remove(this);
     this.changed.notify();
   }
 
   put(events: LockEvent[]): void {
-    for (const event of events) this.events.push(event);
+    this.events.push(...events);
     if (this.events.length >= MAX_BUFFER) this.leave();
     this.changed.notify();
   }
-}
 
-/** Keeps one subscription for each scope. A second one exists only while it fetches a listing. */
-export class Topics {
-  readonly #running = new Map<string, Subscription>();
-  /** The first has begun, and the second waits for it. */
-  readonly #listing = new Map<string, Subscription[]>();
-
-  constructor(readonly link: Link) {}
-
-  subscribe(reader: Reader): void {
-    if (reader.epoch !== this.link.epoch) reader.after = 0n;
-    if (reader.after) {
-      const own = new Subscription(this, reader);
-      this.merge(own);
-      return own.start();
-    }
-    // A listing that has begun may lack what the program has written since.
-    const line = this.#listing.get(reader.scope) ?? [];
-    if (line[1]) line[1].add(reader);
-    else line.push(new Subscription(this, reader));
-    this.#listing.set(reader.scope, line);
-    line[0]!.start();
-  }
-
-  /** Of two subscriptions, the one that is behind can serve the readers of both. */
-  merge(added: Subscription): void {
-    const old = this.#running.get(added.scope);
-    const [kept, dropped] = old?.epoch === added.epoch && old.after <= added.after ? [old, added] : [added, old];
-    this.#running.set(added.scope, kept);
-    for (const reader of dropped?.readers ?? []) {
-      reader.leave();
-      if (reader.epoch === kept.epoch) kept.add(reader);
-    }
-    this.#listNext(added);
-  }
-
-  forget(ended: Subscription): void {
-    if (this.#running.get(ended.scope) === ended) this.#running.delete(ended.scope);
-    this.#listNext(ended);
-  }
-
-  #listNext(done: Subscription): void {
-    const line = this.#listing.get(done.scope)?.filter((one) => one !== done) ?? [];
-    if (line.length) this.#listing.set(done.scope, line);
-    else this.#listing.delete(done.scope);
-    line[0]?.start();
-  }
-}
-
-/** One stream, which ends with its last reader. The readers are at its position or beyond, and skip the events that they know. */
-class Subscription {
-  readonly readers = new Set<Reader>();
-  readonly scope: string;
-  after: bigint;
-  epoch: string;
-  readonly #request: { prefix: string; exact: boolean; confirmMs: number };
-  readonly #stop = new AbortController();
-  #running?: Promise<void>;
-  #unconfirmed = false;
-
-  constructor(
-    readonly topics: Topics,
-    first: Reader,
-  ) {
-    this.scope = first.scope;
-    this.after = first.after;
-    this.epoch = first.epoch;
-    this.#request = { prefix: first.path, exact: !first.recursive, confirmMs: CONFIRM_MS };
-    this.add(first);
-  }
-
-  add(reader: Reader): void {
-    this.readers.add(reader);
-    reader.subscription = this;
-  }
-
-  remove(reader: Reader): void {
-    this.readers.delete(reader);
-    reader.subscription = undefined;
-    if (this.readers.size) return;
-    this.#stop.abort();
-    this.topics.forget(this);
-  }
-
-  start(): void {
-    this.#running ??= this.#run();
-  }
-
-  async #run(): Promise<void> {
-    for (let tries = 1; this.readers.size; tries++) {
-      const error = await this.#read().catch((error) => error);
-      if (error instanceof UnavailableError) {
-        if (!this.#unconfirmed) this.#report("unconfirmed");
-        await this.topics.link.backOff(tries);
-        continue;
-      }
-      for (const reader of this.readers) {
-        reader.error = error;
-        reader.leave();
-      }
-    }
-  }
-
-  /** Returns when the readers need another subscription. */
-  async #read(): Promise<void> {
-    const { link } = this.topics;
-    const body = { ...this.#request, ...(this.after ? { after: unpacked(this.after) } : { withListing: true }) };
-    const listed: LockEvent[] = [];
-    for await (const frame of link.stream({ method: "LockService/Watch", body, timeoutMs: REOPEN_AFTER_MS, signal: this.#stop.signal })) {
-      if (this.after && this.epoch !== link.epoch) return; // positions mean nothing after a restore
-      if (frame.ended) return this.#end(frame.ended);
-      for (const lock of frame.listing?.locks ?? []) if (listed.at(-1)?.path !== lock.path) listed.push(eventOf("listed", lock));
-      if (frame.listing && !frame.listing.more) this.#list(listed.splice(0), frame.listing.info);
-      if (frame.events) this.#distribute(frame.events.events ?? [], packed(frame.events.through));
-      if (frame.confirmed) this.#report("confirmed");
-    }
-  }
-
-  #report(kind: "confirmed" | "unconfirmed"): void {
+  report(kind: "confirmed" | "unconfirmed"): void {
+    if (kind === "confirmed" || !this.#unconfirmed) this.put([eventOf(kind, { path: this.scope[0] })]);
     this.#unconfirmed = kind === "unconfirmed";
-    for (const reader of this.readers) reader.put([eventOf(kind, { path: this.#request.prefix })]);
+  }
+}
+
+/** One server watch, shared by readers with equal scopes. Each reader skips the events that it already has. */
+class Topic {
+  readonly readers = new Set<Reader>();
+  readonly #locks: LockEvent[] = [];
+
+  constructor(readonly scope: Scope) {}
+
+  request(watch: number): Json {
+    const after = [...this.readers].map((reader) => reader.after).reduce((a, b) => (a < b ? a : b));
+    const start = after ? { after: { index: String(after >> 32n), n: Number(BigInt.asUintN(32, after)) } } : { withListing: true };
+    return { watch, prefix: this.scope[0], exact: !this.scope[1], ...start };
   }
 
-  #list(locks: LockEvent[], info: Json): void {
-    const at = packed(info.position);
-    const listing = { locks, table: info.routes && new Table(info.routes) };
-    this.after = at;
-    this.epoch = this.topics.link.epoch;
+  list({ locks = [], more, info }: Json): void {
+    for (const lock of locks) if (this.#locks.at(-1)?.path !== lock.path) this.#locks.push(eventOf("listed", lock));
+    if (more) return;
+    const listing = { locks: this.#locks.splice(0), table: info.routes && new Table(info.routes) };
     for (const reader of this.readers) {
-      reader.after = at;
-      reader.epoch = this.epoch;
+      reader.after = ordinal(info.position);
+      reader.epoch = reader.link.epoch;
       reader.listing = listing;
-      reader.events.length = 0; // only reports about the connection
+      reader.events.length = 0; // the listing replaces them
       reader.changed.notify();
     }
-    if (this.readers.size) this.topics.merge(this);
   }
 
-  #distribute(messages: Json[], through: bigint): void {
-    const events = messages.map((message) => ({ at: packed(message.position), event: eventOf(word(message.kind), message) }));
-    this.after = through;
+  distribute(messages: Json[], through: bigint): void {
+    const events = messages.map((message) => ({ at: ordinal(message.position), event: eventOf(word(message.kind), message) }));
     for (const reader of this.readers) {
       reader.put(events.filter(({ at }) => at > reader.after).map(({ event }) => event));
       if (through > reader.after) reader.after = through;
     }
   }
 
-  #end(ended: Json): void {
+  /** A reader that leaves without an error resumes when the application wants more events. */
+  end(ended: Json): void {
     const reason = ended.reason.slice("REASON_".length).toLowerCase();
-    if (reason !== "history_gone") throw errorFor(REJECTIONS[reason], ended.detail, reason);
-    for (const reader of this.readers) if (reader.after < packed(ended.oldest)) reader.after = 0n;
+    const error = errorFor(REJECTIONS[reason], ended.detail, reason);
+    for (const reader of this.readers) {
+      if (reason === "history_gone" && reader.after < ordinal(ended.oldest)) reader.after = 0n;
+      reader.leave(error instanceof UnavailableError ? undefined : error);
+    }
+  }
+}
+
+/**
+ * An HTTP stream has a fixed set of watches, so each change reopens it. That waits for the stream's
+ * first confirmation, which follows all listings and missed events, so churn cannot starve a watch.
+ */
+class Stream {
+  readonly #id = randomUUID();
+  readonly #readers = new Set<Reader>();
+  #current = { stop: new AbortController(), confirmed: false, outdated: false };
+  #running = false;
+
+  constructor(readonly link: Link) {}
+
+  add(reader: Reader): void {
+    if (this.#readers.has(reader)) return;
+    this.#readers.add(reader);
+    if (this.#running) this.#reopen();
+    else void this.#run();
+  }
+
+  remove(reader: Reader): void {
+    if (!this.#readers.delete(reader)) return;
+    reader.topic?.readers.delete(reader);
+    if (!reader.topic?.readers.size) this.#reopen();
+  }
+
+  #reopen(): void {
+    this.#current.outdated = true;
+    if (this.#current.confirmed || !this.#readers.size) this.#current.stop.abort();
+  }
+
+  async #run(): Promise<void> {
+    this.#running = true;
+    for (let tries = 1; this.#readers.size; tries++) {
+      try {
+        await this.#read();
+      } catch (error) {
+        if (!this.#current.stop.signal.aborted) this.#fail(error);
+      }
+      if (this.#current.confirmed) tries = 1;
+      await this.link.backOff(tries); // also coalesces changes
+    }
+    this.#running = false;
+  }
+
+  #fail(error: unknown): void {
+    const all = [...this.#readers];
+    if (error instanceof UnavailableError) return all.forEach((reader) => reader.report("unconfirmed"));
+    const added = all.filter((reader) => !reader.after); // they may have made the request too large
+    for (const reader of added.length ? added : all) reader.leave(error);
+  }
+
+  async #read(): Promise<void> {
+    const { link } = this;
+    const topics = this.#group();
+    this.#current = { stop: new AbortController(), confirmed: false, outdated: false };
+    const { signal } = this.#current.stop;
+    const body = { watches: topics.map((topic, i) => topic.request(i + 1)), confirmMs: CONFIRM_MS, streamId: this.#id };
+    const { epoch } = link;
+    for await (const frame of link.stream({ method: "LockService/Watch", body, timeoutMs: REOPEN_AFTER_MS, signal })) {
+      if (epoch && epoch !== link.epoch) return;
+      const topic = topics[frame.watch - 1];
+      if (frame.listing) topic?.list(frame.listing);
+      if (frame.events) topic?.distribute(frame.events.events ?? [], ordinal(frame.events.through));
+      if (frame.ended) topic?.end(frame.ended);
+      if (frame.confirmed) this.#confirm(topics);
+    }
+  }
+
+  #confirm(topics: Topic[]): void {
+    for (const { readers } of topics) for (const reader of readers) reader.report("confirmed");
+    this.#current.confirmed = true;
+    if (this.#current.outdated) this.#reopen();
+  }
+
+  /** Running watches come first, so that a limit rejects only new ones. */
+  #group(): Topic[] {
+    const topics = new Map<string, Topic>();
+    for (const reader of [...this.#readers].sort((a, b) => Number(!a.after) - Number(!b.after))) {
+      if (reader.epoch !== this.link.epoch) reader.after = 0n; // positions mean nothing after a restore
+      const key = `${!reader.after},${reader.scope}`;
+      if (!topics.has(key) && topics.size < MAX_TOPICS) topics.set(key, new Topic(reader.scope));
+      reader.topic = topics.get(key);
+      if (reader.topic) reader.topic.readers.add(reader);
+      else reader.leave(new ExhaustedError(`a client can watch ${MAX_TOPICS} paths per cluster: watch a common prefix`, "quota"));
+    }
+    return [...topics.values()];
   }
 }

@@ -1,0 +1,103 @@
+// Tracks the validity of granted locks in the application's thread. Every API that reports a loss
+// reads this state, so they always agree.
+
+import timers from "node:timers";
+import type { Channel, Holder } from "./channel.js";
+import { left, type Span, span } from "./clock.js";
+import { LockLostError } from "./errors.js";
+import type { Granted, GrantState } from "./protocol.js";
+
+const { setTimeout, clearTimeout } = timers; // before a test replaces them
+const MAX_SLEEP_MS = 30_000;
+
+/** One lock call that relies on a hold. */
+export interface User {
+  abort(loss: LockLostError): void;
+  release(): Promise<void>;
+}
+
+/** The locks of one server request. Reentrant calls share a hold, and the last one releases it. */
+export class Hold implements Holder {
+  readonly paths: string[];
+  readonly users = new Set<User>();
+  readonly stopped: Promise<void>;
+  #stop!: () => void;
+  /** Once set, it is never cleared. */
+  #loss?: { error: LockLostError; margin: Span };
+  #timer?: NodeJS.Timeout;
+
+  constructor(
+    readonly channel: Channel,
+    readonly id: number,
+    readonly granted: Granted,
+  ) {
+    this.paths = [...granted.fences.keys()];
+    this.stopped = new Promise((resolve) => (this.#stop = resolve));
+    channel.holders.set(id, this);
+    this.#checkIn(this.#validMs() - granted.marginMs);
+  }
+
+  update(state: GrantState): void {
+    Object.assign(this.granted, state);
+    this.#checkIn(0);
+  }
+
+  /** Reads the clocks, and returns the loss if the work must stop. */
+  loss(): LockLostError | undefined {
+    this.channel.drain();
+    const { mustStop, hold, marginMs } = this.granted;
+    if (mustStop) this.lose(...mustStop);
+    else if (left(hold) <= marginMs) this.lose("its hold limit is ending", "hold_expired");
+    else if (this.#validMs() <= marginMs) this.lose("it could not be extended in time", "not_extended");
+    return this.#loss?.error;
+  }
+
+  remainingMs(): number {
+    this.loss();
+    return Math.min(this.#validMs(), left(this.#loss?.margin));
+  }
+
+  lose(why: string, reason: string): void {
+    if (this.#loss) return;
+    const error = this.error(why, reason);
+    this.#loss = { error, margin: span(this.granted.marginMs) };
+    this.#checkIn(this.granted.marginMs);
+    for (const user of this.users) user.abort(error);
+    if (reason !== "closed") this.channel.warn(error.message);
+  }
+
+  /** Removes a user. It returns a loss that only the server's response has revealed. */
+  async leave(user: User): Promise<LockLostError | undefined> {
+    this.users.delete(user);
+    if (this.users.size) return;
+    clearTimeout(this.#timer);
+    this.channel.holders.delete(this.id);
+    this.#stop();
+    const outcome = await this.channel.call("release", this.id).catch(() => "done");
+    if (outcome === "broken") return this.error("it was released by force", "broken");
+    if (outcome === "late" && !this.#loss) this.channel.warn(`${this.paths[0]} stays taken until a node responds or its TTL expires`);
+  }
+
+  error(why: string, reason: string): LockLostError {
+    return new LockLostError(`stop working under the lock ${this.paths[0]}: ${why}`, reason);
+  }
+
+  #validMs(): number {
+    const { ended, lease, session, hold } = this.granted;
+    const validity = lease ?? this.channel.validities.get(session);
+    return ended || !validity ? 0 : Math.min(left(validity), left(hold));
+  }
+
+  #checkIn(ms: number): void {
+    clearTimeout(this.#timer);
+    if (!this.channel.holders.has(this.id)) return;
+    this.#timer = setTimeout(() => this.#check(), Math.min(Math.max(ms, 0), MAX_SLEEP_MS)).unref();
+  }
+
+  #check(): void {
+    this.loss();
+    if (!this.#loss) this.#checkIn(this.#validMs() - this.granted.marginMs);
+    else if (left(this.#loss.margin)) this.#checkIn(left(this.#loss.margin));
+    else for (const user of this.users) user.release().catch(() => {});
+  }
+}
