@@ -6,7 +6,7 @@
 `async with` works, too. `lock` is the method of `client`, which finds the cluster as the command `lockstep` does.
 """
 
-from ._client import Client
+from ._client import Client, client
 from ._config import Config
 from ._errors import (
     Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Rejected, RunRejected, Unavailable, ValueChanged,
@@ -26,5 +26,4 @@ __all__ = [
     "ValueChanged", "Watch", "client", "current_grant", "lock",
 ]
 
-client = Client()
 lock = client.lock

@@ -1,170 +1,193 @@
-"""One use of locks by the program, from its request to its release. All signals of a loss read the state that is kept here."""
+"""One use of locks by the application, from request to release. Every loss signal reads this state."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
-from functools import partial
-from typing import TYPE_CHECKING
 
-from ._call import Call
 from ._clock import Span, now
-from ._errors import Error, LockLost, NotAcquired
+from ._core import Call, Core
+from ._errors import Error, LockLost, NotAcquired, Unavailable
 from ._holding import Holding
 from ._host import Latch, current_host, logger
+from ._link import Wanted
 from ._reads import set_value
 from ._router import Target
-from ._session import Session
 from ._terms import Terms
 
-if TYPE_CHECKING:
-    from ._core import Core
-
-RELEASE_PATIENCE = 2.0
-_BEYOND_WAIT = 1.0  # for the answer to a wait that is over
-_MIN_PATIENCE = 3.0  # a request that does not wait still outlasts an election
+_BEYOND_WAIT = 1.0  # for the response to a wait that has timed out
+_MIN_TIMEOUT = 3.0  # a request that does not wait still outlasts an election
 _MAX_SLEEP = 30.0
+_RECHECK_EVERY = 0.25
 
 
 class Claim(Call[None]):
-    """Subclasses obtain the locks and give them back, in the background thread. Any thread may use the other methods."""
+    """Subclasses acquire and release the locks. Coroutines run in the background thread."""
 
-    def __init__(self, core: Core, terms: Terms) -> None:
-        super().__init__(core, Target(core.router, min(terms.paths)))  # the service routes by the first path in its order
-        self.terms: Terms = terms
-        self.result = None
+    client: object = None
+    """Keeps the Client alive, which would otherwise close when the application drops it."""
+
+    def __init__(self, core: Core, terms: Terms, outer: Claim | None = None) -> None:
+        super().__init__(core, Target(core.router, min(terms.paths)))  # the server routes by the smallest path
+        self.terms, self.outer, self.result = terms, outer, None
         self.host = current_host()
-        self.holding: Holding = Holding(terms.paths, 0, lambda: 0.0)
-        self.margin = 0.0
-        self.granted = self.giving_back = False
+        self.holding = Holding(terms)
         self.lost, self.ended = Latch(), Latch()
-        self._loss: dict[None, tuple[str, str, Span]] = {}  # setdefault lets the first one count, without a mutex
+        self._loss: dict[None, tuple[str, str, Span]] = {}  # setdefault picks the first one without a mutex
 
-    async def obtain(self) -> None:
-        """Returns when `holding` has the locks, or when the caller has given up."""
+    async def acquire(self) -> None:
+        """Returns when `holding` has the locks, or when the claim is stopped."""
         raise NotImplementedError
 
-    async def give_back(self) -> bool:
-        """Returns False if the service had taken a lock away."""
+    async def release(self) -> bool:
+        """Releases the locks or withdraws the request. Returns False if the server had ended a grant."""
         raise NotImplementedError
 
-    async def extend(self, seconds: float, wanted: Callable[[], bool]) -> None:
-        """Moves the end of the hold, if there is one."""
+    async def extend(self, seconds: float, wanted: Wanted) -> None:
+        """Extends the hold limit, if there is one."""
 
-    def session(self) -> Session:
-        return self.core.session(self.target.link, None)
+    def stack(self) -> list[Claim]:
+        """Returns the claims that a call nested in this one runs under."""
+        return [*(self.outer.stack() if self.outer else ()), self]
 
-    async def set_value(self, data: bytes, wanted: Callable[[], bool], *, until_released: bool) -> int:
+    async def set_value(self, data: bytes, wanted: Wanted, *, until_released: bool) -> int:
         path = self.terms.paths[0]
         fence = {"token": self.holding.fences[path].token, "ephemeral": until_released and bool(data)}
-        return await set_value(self.session(), path, data, fence, wanted)
-
-    def heard_at(self) -> float:
-        """Returns when the service last showed that it works on the request."""
-        return -math.inf
-
-    def deadline(self) -> float:
-        outage = math.inf if self.terms.campaign else max(self.began, self.heard_at()) + self.core.timeout
-        return min(self.wait_deadline(), outage)
-
-    def wait_deadline(self) -> float:
-        return self.began + max(self.terms.wait + _BEYOND_WAIT, _MIN_PATIENCE)
-
-    def overdue(self) -> Error:
-        error = super().overdue()
-        if error.reason == "moving" and self.terms.wait:  # a move counts as waiting
-            return NotAcquired(f"{self.terms.paths[0]}: {error}", error.reason)
-        return error
-
-    def give_up(self) -> None:
-        """Begins to release the locks, or to withdraw the request."""
-        if not self.given_up:
-            if self.granted:
-                self.problem()
-            self.given_up = True
-            self._wake()
-
-    def loss(self) -> LockLost | None:
-        return self._error(*self._loss[None][:2]) if self._loss else None
-
-    def problem(self) -> LockLost | None:
-        """Reads the clocks, and returns why the program must not rely on the granted locks."""
-        holding = self.holding
-        left = holding.left()
-        if self.core.inherited():
-            self.lose("it belongs to the parent process", "forked")
-        elif holding.must_stop:
-            self.lose(*holding.must_stop)
-        elif left <= self.margin and holding.hold_left() <= self.margin:
-            self.lose("its longest hold is over", "hold_expired")
-        elif left <= self.margin:
-            self.lose("it could not be extended in time", "not_extended")
-        return self.loss() or (self._error("it was released", "released") if self.given_up else None)
-
-    def remaining(self) -> float:
-        self.problem()
-        if self.given_up or self.core.inherited():
-            return 0.0
-        return min(self.holding.left(), self._loss[None][2].left() if self._loss else math.inf)
-
-    def lose(self, why: str, reason: str) -> None:
-        """Tells the program to stop. Unless it releases the locks, the client does so after the margin."""
-        loss = why, reason, Span(self.margin)
-        if self.given_up or self._loss.setdefault(None, loss) is not loss:
-            return
-        self.lost.set()
-        if self.core.inherited() or self.core.loop.stopped:
-            self._tell()
-        else:
-            self.core.loop.call(self._tell)  # not here: this may be a finalizer
-            self._wake()
-
-    def _tell(self) -> None:
-        loss = self._error(*self._loss[None][:2])
-        if loss.reason not in ("forked", "closed"):
-            self.core.warn(self.host, str(loss))
-        if self.terms.on_lost:
-            self.host.spawn(partial(self._call_on_lost, loss))
-
-    def _call_on_lost(self, loss: LockLost) -> None:
-        try:
-            if self.terms.on_lost:
-                self.terms.on_lost(loss)
-        except Exception:
-            logger.exception("on_lost of %s has failed", self.holding.paths[0])
-
-    def _wake(self) -> None:
-        if self.core.inherited():
-            self.ended.set()
-        else:
-            self.core.loop.call(lambda: self.holding.changed.notify())
-
-    def _error(self, why: str, reason: str) -> LockLost:
-        return LockLost(f"stop working under the lock {self.holding.paths[0]}: {why}", reason)
+        return await set_value(self.core.session(self.target.link), path, data, fence, wanted)
 
     async def run(self) -> None:
         try:
-            await self.obtain()
+            await self.acquire()
         except Error as error:
-            self.fail(type(error)(f"{self.holding.paths[0]}: {error}", error.reason))
-            self.given_up = True
-        if not self.given_up:
+            self.fail(type(error)(f"{self.terms.paths[0]}: {error}", error.reason))
+        self.core.unqueued.leave(self)
+        if not self.stopped:
             self.granted = True
             self.target.rejection = None
             self.done.set()
-            await self._keep()
-        self.giving_back = True
-        # A lock that has ended although its time had not run out was taken away during the work.
-        if not await self.give_back() and self.granted and min(self.holding.validity(), self.holding.hold_left()) > 0:
-            self._loss.setdefault(None, (*(self.holding.must_stop or ("it was taken away", "broken")), Span()))
+            await self._hold()
+        intact = await self.release()
+        # A grant that ended before it could expire was force-released during the work.
+        if not intact and self.granted and min(self.holding.validity(), self.holding.hold_left()) > 0:
+            self._loss.setdefault(None, (*(self.holding.must_stop or ("it was force-released", "broken")), Span()))
             self.lost.set()
         self.core.calls.discard(self)
         self.ended.set()
 
-    async def _keep(self) -> None:
+    async def _hold(self) -> None:
+        """Returns when the work has stopped, or a margin after a loss."""
         changed = self.holding.changed
-        while not self.given_up and not self.problem():
+        while not self.problem():
             await changed.wait(min(self.holding.left() - self.margin, _MAX_SLEEP))
         end = now() + self.margin
-        while not self.given_up and now() < end:
+        while not self.stopped and now() < end:
             await changed.wait(end - now())
+        self.stopped = True
+
+    def check_breaker(self) -> None:
+        """Fails fast in an outage, unless the caller is prepared to wait as long as for any request."""
+        link = self.target.link
+        if self.terms.wait < self.core.timeout and self.core.circuit_breaker and link.breaker.is_open:
+            raise Unavailable(f"the service is down, and the circuit breaker is open: {link.describe()}", "circuit_open")
+
+    async def wait_for_turn(self) -> None:
+        """Waits until the server has queued or decided all earlier requests for the same paths."""
+        self.core.unqueued.enter(self, self.terms.paths)
+        while not self.stopped and (blocker := self.core.unqueued.blocker(self)):
+            if self.outer and blocker.target.rejection:
+                return  # the blocker is waiting for a move, which may be waiting for the outer grant
+            await self.holding.changed.wait(_RECHECK_EVERY if self.outer else math.inf)
+
+    def _delayed_at(self) -> Target:
+        return (self.core.unqueued.blocker(self) or self).target
+
+    def heard_at(self) -> float:
+        """Returns when the server last showed that it is working on the request or on earlier ones."""
+        return self._delayed_at().link.progress_at
+
+    def deadline(self) -> float:
+        heard_at, timeout = self.heard_at(), self.core.timeout
+        deadline = self.began + max(self.terms.wait + _BEYOND_WAIT, _MIN_TIMEOUT)
+        if not self.holding.queued and not self._delayed_at().rejection:  # it may be behind thousands of local requests
+            deadline = max(deadline, min(heard_at + 1, deadline + timeout))
+        return deadline if self.terms.campaign else min(deadline, max(self.began, heard_at) + timeout)
+
+    def overdue(self) -> Error:
+        if self.holding.queued and now() - self.heard_at() < 1:  # the server does not count the time of an election
+            return NotAcquired(f"{self.terms.paths[0]}: others held the lock until the wait was over", "timed_out")
+        error = self._delayed_at().unavailable()
+        if error.reason == "moving" and self.terms.wait:  # a move counts as waiting
+            return NotAcquired(f"{self.terms.paths[0]}: {error}", error.reason)
+        return error
+
+    def wake(self) -> None:
+        self.holding.changed.notify()
+
+    def stop(self) -> None:
+        """Starts releasing the locks or withdrawing the request."""
+        if self.granted:
+            self.problem()  # records a loss that happened during the work
+        self.stopped = True
+        self.core.post(self.wake)
+        if self.core.inherited() or self.core.loop.stopped:
+            self.ended.set()
+
+    def interrupt(self, why: str, reason: str) -> None:
+        if self.granted:
+            self._lose(why, reason)
+        else:
+            super().interrupt(why, reason)
+
+    def loss(self) -> LockLost | None:
+        """Reads the clocks, and returns why the granted locks were lost. A loss is final."""
+        holding = self.holding
+        left = holding.left()
+        if self.core.inherited():
+            self._lose("it belongs to the parent process", "forked")
+        elif holding.must_stop:
+            self._lose(*holding.must_stop)
+        elif holding.hold_left() <= self.margin:
+            self._lose("its longest hold is over", "hold_expired")
+        elif left <= self.margin:
+            self._lose("it could not be extended in time", "not_extended")
+        return self._error(*self._loss[None][:2]) if self._loss else None
+
+    def problem(self) -> LockLost | None:
+        """Like `loss`, but also reports a release."""
+        return self.loss() or (self._error("it was released", "released") if self.stopped else None)
+
+    def remaining(self) -> float:
+        lost = self.loss()
+        if self.stopped or self.core.inherited():
+            return 0.0
+        return min(self.holding.left(), self._loss[None][2].left() if lost else math.inf)
+
+    def _lose(self, why: str, reason: str) -> None:
+        loss = why, reason, Span(self.margin)
+        if self.stopped or self._loss.setdefault(None, loss) is not loss:
+            return
+        if self.core.inherited():
+            return  # the parent has lost nothing, so its callbacks must not run
+        self.lost.set()
+        if self.core.loop.stopped:
+            self._report_loss()
+        else:
+            self.core.post(self._report_loss)  # this may be running in a finalizer
+            self.core.post(self.wake)
+
+    def _report_loss(self) -> None:
+        loss, on_lost = self._error(*self._loss[None][:2]), self.terms.on_lost
+
+        def call_on_lost() -> None:
+            try:
+                if on_lost and not self.core.inherited():  # a pending greenlet survives a fork
+                    on_lost(loss)
+            except Exception:
+                logger.exception("on_lost of %s has failed", self.terms.paths[0])
+
+        if loss.reason != "closed":
+            self.core.warn(self.host, str(loss))
+        if on_lost:
+            self.host.spawn(call_on_lost)
+
+    def _error(self, why: str, reason: str) -> LockLost:
+        return LockLost(f"stop working under the lock {self.terms.paths[0]}: {why}", reason)

@@ -10,16 +10,13 @@ from contextlib import suppress
 from typing import Any, TypeVar, Union
 
 from . import _native, _once, _reads
-from ._acquire import SessionClaim
-from ._call import Call
-from ._claim import Claim
 from ._config import Config, Finder
-from ._core import Core
+from ._core import Call, Core
 from ._errors import Closed, LockLost, Unavailable
 from ._grant import Grant
-from ._lease import Adoption, Lease, LeaseRequest
+from ._lease import Lease, LeaseRequest
+from ._link import Link, Wanted
 from ._lock import Lock
-from ._owners import Claims, current_actor
 from ._rate import RateLimiter
 from ._reads import Leader, LockState, Value
 from ._router import Target
@@ -46,9 +43,10 @@ class Client:
         server_name: The name to ask for in TLS and HTTP. The certificate of the server must have it.
         only_endpoints: Ignore the addresses that nodes tell, as behind a balancer or an ingress.
         label: What listings show. The default names program, process and host.
-        ttl, hold: The defaults for `lock`.
+        ttl: How long locks outlast a crash of this process: 3 seconds to a day.
+        hold: The default for `lock`.
         timeout: A request raises Unavailable if no node serves it for so long.
-        circuit_breaker: Once the service has been down for about 3 seconds, a request with `wait` raises Unavailable at once.
+        circuit_breaker: After about 3 seconds of an outage, a `wait` below `timeout` raises Unavailable at once.
     """
 
     def __init__(
@@ -96,7 +94,6 @@ class Client:
         path: str,
         *more: str,
         wait: Seconds | None = None,
-        ttl: Seconds | None = None,
         hold: Seconds | None = None,
         margin: Seconds | None = None,
         shared: bool = False,
@@ -113,72 +110,60 @@ class Client:
 
         Args:
             wait: How long to wait before NotAcquired. None waits forever, 0 not at all.
-            ttl: How long the locks outlast a crash of this process: 3 seconds to a day.
             hold: The longest hold. The locks end after this time, even if the process lives.
-            margin: How long the work needs to stop. The default is a sixth of ttl or hold, and the maximum a half.
+            margin: How long the work needs to stop. The default is a sixth of the TTL or hold, and the maximum a half.
             shared: Admit other shared holders.
-            permits: For a counting lock: take so many permits...
+            permits: For a semaphore: acquire so many permits...
             of: ...of this total.
             value: The value of the first lock while it is held.
             link: The http or https URL of your job or trace, which others see while you hold the locks.
-            reentrant: If the caller holds the locks already, share that grant and its terms.
-            within: Count as nested in this grant of another thread or task.
-            detached: Belong to no thread or task, because another one releases the locks.
+            reentrant: If an outer grant already holds the locks, share that grant and its terms.
+            within: The outer grant. The default is the enclosing `with` block of this thread or task.
+            detached: Ignore enclosing blocks, and let any thread or task call `release`.
             on_lost: Called once, in a thread or greenlet of its own, when the work must stop.
         """
         check_flags(reentrant=reentrant, detached=detached)
         check_link(link)
         check_callback(on_lost)
-        outer = within._claim if isinstance(within, Grant) and within._client is self else None
-        if within is not None and not isinstance(outer, SessionClaim):
-            raise TypeError("within must be a grant from `lock` of the same client")
+        if within is not None and not isinstance(within, Grant):
+            raise TypeError("within must be a grant")
         if value and (shared or of):
             raise ValueError("only an exclusive lock can have a value")
-        ttl = None if ttl is None else seconds("ttl", ttl, _MIN_TTL, DAY)
         hold = self._hold if hold is None else seconds("hold", hold, _MIN_HOLD, 30 * DAY)
-        margin = None if margin is None else seconds("margin", margin, 0, min(ttl or self._ttl, hold or DAY) / 2)
+        margin = None if margin is None else seconds("margin", margin, 0, min(self._ttl, hold or DAY) / 2)
         paths, mode = check_paths(path, *more), check_mode(shared, permits, of)
-        terms = Terms(paths, mode, check_wait(wait), ttl, hold, margin, check_value(value), reentrant, on_lost=on_lost, link=link)
+        terms = Terms(paths, mode, check_wait(wait), hold, margin, check_value(value), reentrant, detached, on_lost=on_lost, link=link)
+        return Lock(self._running, terms, within)
 
-        def new_claim(terms: Terms, blocking: bool) -> Claim:
-            core = self._running()
-            scopes = [Claims()] if detached else current_actor().scopes(core)
-            enclosing = outer if isinstance(outer, SessionClaim) and outer.core is core else None
-            return SessionClaim(core, terms, scopes, enclosing, blocking=blocking)
-
-        return Lock(self, terms, new_claim, detached=detached)
-
-    def elect(
-        self, path: str, name: str, *, ttl: Seconds | None = None, margin: Seconds | None = None, on_lost: OnLost | None = None
-    ) -> Lock:
+    def elect(self, path: str, name: str, *, margin: Seconds | None = None, on_lost: OnLost | None = None) -> Lock:
         """Returns a lock whose holder is the leader, and publishes `name` for `leader` and `observe`. It waits through any outage."""
         if not name:
             raise ValueError("a candidate needs a name, such as its address")
-        lock = self.lock(path, value=name, ttl=ttl, margin=margin, on_lost=on_lost)
+        lock = self.lock(path, value=name, margin=margin, on_lost=on_lost)
         lock._terms = lock._terms._replace(campaign=True, hold=None)
         return lock
 
     def once(
         self, path: str, run_id: str, job: Callable[[Grant], object], *,
-        retry: bool = False, wait: Seconds | None = None, ttl: Seconds | None = None, hold: Seconds | None = None,
+        retry: bool = False, wait: Seconds | None = None, hold: Seconds | None = None,
     ) -> bool:
         """Calls `job(grant)` under the lock and returns True, or returns False if the run is done already.
 
         The lock's value records the last 32 run IDs. A run ID has 1 to 80 printable ASCII characters, and no space. If it has failed or was
         never finished, this raises RunRejected, or runs it again with `retry`. The other options are those of `lock`.
         """
-        return _once.run(self, self.lock(path, wait=wait, ttl=ttl, hold=hold), run_id, job, retry)
+        return _once.run(self.get_value, self.lock(path, wait=wait, hold=hold), run_id, job, retry)
 
     async def once_async(
         self, path: str, run_id: str, job: Callable[[Grant], Awaitable[object]], *,
-        retry: bool = False, wait: Seconds | None = None, ttl: Seconds | None = None, hold: Seconds | None = None,
+        retry: bool = False, wait: Seconds | None = None, hold: Seconds | None = None,
     ) -> bool:
         """Is `once` for asyncio. A loss of the lock cancels the job."""
-        return await _once.run_async(self, self.lock(path, wait=wait, ttl=ttl, hold=hold), run_id, job, retry)
+        return await _once.run_async(self.get_value_async, self.lock(path, wait=wait, hold=hold), run_id, job, retry)
 
     def rate_limiter(self, path: str, limit: int, window: Seconds) -> RateLimiter:
         """Returns a limiter that gives all processes together at most `limit` permits in any `window`, of 0.1 seconds to a week."""
-        return RateLimiter(self, path, limit, window)
+        return RateLimiter(self._running, path, limit, window)
 
     def leader(self, path: str) -> Leader | None:
         """Returns who leads an election now."""
@@ -200,7 +185,7 @@ class Client:
         return Watch(self, self._running(), check_paths(path)[0], False, select)
 
     def watch(self, path: str, *, recursive: bool = False, confirm: bool = False) -> Watch[Event]:
-        """Yields the state of a lock, or of all at and below a path, and then each change. Equal watches share one connection.
+        """Yields the state of a lock, or of all at and below a path, and then each change. All watches share one connection.
 
         With `confirm`, it also yields "confirmed" about every 3 seconds while it is current, and "unconfirmed" when it may be behind.
         """
@@ -240,30 +225,29 @@ class Client:
         return await self._set_value(path, value, if_version).wait_async()
 
     def acquire_lease(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
-        """Takes exclusive locks for another process, which must `adopt` their secret within `ttl`. A wait takes a connection."""
-        with AcquireSpan(self._lease_terms((path, *more), ttl, wait, link)) as terms:
-            request = self._request_lease(terms)
+        """Takes exclusive locks for another process, which must `adopt` their secret within `ttl`."""
+        with AcquireSpan(Terms(check_paths(path, *more), {}, check_wait(wait), link=check_link(link))) as terms:
+            request = LeaseRequest(self._running(), terms, seconds("ttl", ttl, 1, 30 * DAY))
             request.wait()
             return request.keep()
 
     async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
         """Is `acquire_lease` for asyncio."""
-        with AcquireSpan(self._lease_terms((path, *more), ttl, wait, link)) as terms:
-            request = self._request_lease(terms)
+        with AcquireSpan(Terms(check_paths(path, *more), {}, check_wait(wait), link=check_link(link))) as terms:
+            request = LeaseRequest(self._running(), terms, seconds("ttl", ttl, 1, 30 * DAY))
             await request.wait_async()
             return request.keep()
 
     def adopt(self, secret: str, *, margin: Seconds | None = None, on_lost: OnLost | None = None) -> Lock:
         """Returns a lock that keeps a lease alive, and releases it in the end. Taking it raises LockLost if the lease has ended.
 
-        Adopt a secret once: adopters do not exclude each other, and the first release ends the lease for all.
+        A lease has one adopter: later ones get NotAcquired with the reason "adopted".
         """
         if not isinstance(secret, str):
             raise TypeError("adopt takes the secret of a lease, which is a str")
         check_callback(on_lost)
         margin = None if margin is None else seconds("margin", margin, 0, self._ttl / 2)
-        terms = Terms(("the lease",), {}, margin=margin, on_lost=on_lost)
-        return Lock(self, terms, lambda terms, _: Adoption(self._running(), terms, secret), detached=True)
+        return Lock(self._running, Terms(("the lease",), {}, margin=margin, detached=True, on_lost=on_lost, secret=secret))
 
     def close(self) -> None:
         """Tells all holders to stop, and frees their locks when they have, or after their margins. Other calls raise Closed."""
@@ -303,11 +287,15 @@ class Client:
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    def __reduce__(self) -> str | tuple[Any, ...]:
+        """Pickles the default client by name, and any other as its options."""
+        return "client" if self is client else (Client, (), {**vars(self), "_successors": {}, "_core": None, "_config": None})
+
     def __del__(self) -> None:
         if core := getattr(self, "_core", None):
             core.close()
 
-    def _read(self, read: Callable[[Any, str, Callable[[], bool]], Awaitable[T]], path: str) -> Call[T]:
+    def _read(self, read: Callable[[Link, str, Wanted], Awaitable[T]], path: str) -> Call[T]:
         core, (path,) = self._running(), check_paths(path)
         target = Target(core.router, path)
         return Call[T](core, target).start(lambda wanted: target.call(lambda link, here: read(link, path, here), wanted))
@@ -318,19 +306,10 @@ class Client:
         core, (path,), data = self._running(), check_paths(path), check_value(value)
         target, condition = Target(core.router, path), {"ifVersion": if_version}
 
-        def write(wanted: Callable[[], bool]) -> Awaitable[int]:
-            return target.call(lambda link, here: _reads.set_value(core.session(link, None), path, data, condition, wanted, here), wanted)
+        def write(wanted: Wanted) -> Awaitable[int]:
+            return target.call(lambda link, here: _reads.set_value(core.session(link), path, data, condition, wanted, here), wanted)
 
         return Call[int](core, target).start(write)
-
-    @staticmethod
-    def _lease_terms(paths: tuple[str, ...], ttl: Seconds, wait: Seconds | None, link: str) -> Terms:
-        return Terms(check_paths(*paths), {}, check_wait(wait), seconds("ttl", ttl, 1, 30 * DAY), link=check_link(link))
-
-    def _request_lease(self, terms: Terms) -> LeaseRequest:
-        request = LeaseRequest(self._running(), terms)
-        request.core.submit(request, request.run)
-        return request
 
     def _running(self) -> Core:
         """Returns the core of this process, and starts one if necessary."""
@@ -354,3 +333,6 @@ class Client:
 def _label() -> str:
     program = os.path.basename(sys.argv[0]) if getattr(sys, "argv", None) else ""
     return f"python {program[:32]}, pid {os.getpid()} on {_native.sockets.gethostname()}".encode(errors="replace").decode()
+
+
+client = Client()

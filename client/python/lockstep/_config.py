@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from ._errors import ConfigError
-from ._files import Cluster, Files, is_pem, read, split_address
+from ._files import Cluster, Files, is_pem, is_server_name, read, split_address
 
 
 @dataclass(frozen=True)
@@ -23,6 +24,8 @@ class Config:
     password: str = field(repr=False)
     server_name: str
     only_endpoints: bool
+    others: Sequence[Cluster] = field(default=(), repr=False)
+    """Other configured clusters with the same CA, which may belong to the same federation."""
 
 
 def _file_or_text(value: str) -> str:
@@ -31,6 +34,12 @@ def _file_or_text(value: str) -> str:
     if re.search("[A-Za-z0-9+/]{64}", value) and "." not in value and not os.path.exists(value):  # perhaps a key in base64
         raise ConfigError("a certificate or key is neither a file nor PEM text, which begins with -----BEGIN")
     return os.path.abspath(value)
+
+
+def _pem_blocks(ca: str) -> set[str]:
+    with suppress(OSError):
+        return set(re.findall("-----([^-]+)-----END", "".join((ca if is_pem(ca) else read(ca)).split())))
+    return set()
 
 
 def _env(name: str) -> str:
@@ -64,14 +73,21 @@ class Finder:
             raise ConfigError(f"cannot read the configuration: {error}") from None
         for address in self._endpoints:
             split_address(address, self._endpoints_at)
-        if not re.fullmatch(r"([\w-]+(\.[\w-]+)*)?", self._server_name, re.ASCII):
+        if not is_server_name(self._server_name):
             raise ConfigError("the server name is not a DNS name: write it like locks.example.com")
         if self._only not in ("", "true", "false"):
-            raise ConfigError("only-endpoints and LOCKSTEP_ONLY_ENDPOINTS must be true or false")
+            raise ConfigError("LOCKSTEP_ONLY_ENDPOINTS must be true or false")
         ca, cert, key = map(_file_or_text, self._certificates)
         if self._password:
             cert = key = ""
-        return Config(tuple(self._endpoints), self._name, ca, cert, key, self._password, self._server_name, self._only == "true")
+        only = self._only == "true"
+        return Config(tuple(self._endpoints), self._name, ca, cert, key, self._password, self._server_name, only, self._others(ca))
+
+    def _others(self, ca: str) -> tuple[Cluster, ...]:
+        with suppress(OSError, ConfigError):
+            clusters = Files(self._file or _env("CONFIG")).clusters.values()
+            return tuple(other for other in clusters if other.name != self._name and _pem_blocks(ca) & _pem_blocks(other.certificates[0]))
+        return ()
 
     def _options(self) -> None:
         self._addresses(self._asked.endpoints, "endpoints")

@@ -1,43 +1,168 @@
-"""What a client has in one process: its thread, its sessions and its calls. It ends with `close`, at the exit, and in a forked child."""
+"""A client's state in one process: its background thread, its sessions and its calls in progress."""
 
 from __future__ import annotations
 
 import atexit
+import itertools
 import logging
-import math
 import os
 import sys
 import threading
 import traceback
-from collections import Counter
-from collections.abc import Callable
-from typing import Any
+from bisect import insort
+from collections.abc import Awaitable, Callable, Iterator
+from typing import Any, Generic, TypeVar
 
 from . import _native
-from ._call import Call
-from ._claim import RELEASE_PATIENCE, Claim
 from ._clock import now
 from ._config import Config
-from ._errors import Closed, Unavailable
+from ._errors import Closed, Error, copy_error
 from ._host import THREADS, Host, Latch, current_host
-from ._link import Link
+from ._link import Link, Wanted
 from ._loop import Loop, Task, sleep
-from ._router import Router
+from ._router import Router, Target
 from ._session import Session
-from ._subscription import Topics
+from ._subscription import WatchStream
 from ._tls import Certificates
 
+T = TypeVar("T")
+
+RELEASE_TIMEOUT = 2.0
 _MAX_HOST_BYTES = 64
-_MAX_WAITING = 3500  # of the 4,096 that a session may have; the rest is for nested requests
-_IDLE_LASTS = 60.0
-_MAX_IDLE_SESSIONS = 2
+_MAX_SLICE = 3.0
+_PAUSE = 1.0
+
+_call_numbers = itertools.count()
 
 cores: set[Core] = set()
-"""It keeps the cores of a parent process, too, so that the collector never runs their cleanup."""
+"""Includes the cores of a parent process, so that the garbage collector never runs their cleanup."""
+
+
+class Call(Generic[T]):
+    """Work for the background thread. The caller keeps its own deadline, in case that thread is stuck."""
+
+    granted = False
+    margin = 0.0
+    result: T
+
+    def __init__(self, core: Core, target: Target) -> None:
+        self.core, self.target = core, target
+        self.number, self.began = next(_call_numbers), now()
+        self.done = Latch()
+        self.error: Error | None = None
+        self.stopped = False
+        """The application no longer waits for the result or works under its locks."""
+
+    def __lt__(self, other: Call[Any]) -> bool:
+        return self.number < other.number
+
+    def start(self, work: Callable[[Wanted], Awaitable[T]]) -> Call[T]:
+        async def run() -> None:
+            try:
+                self.result = await work(self.wanted)
+            except Error as error:
+                self.error = error
+            self.core.calls.discard(self)
+            self.done.set()
+
+        self.core.submit(self, run)
+        return self
+
+    def wanted(self) -> bool:
+        return not self.stopped
+
+    def stop(self) -> None:
+        self.stopped = True
+
+    def wake(self) -> None:
+        """Makes the call check again what it is waiting for. Background thread only."""
+
+    def fail(self, error: Error) -> None:
+        self.stop()
+        if not self.done.is_set:
+            self.error = error
+            self.done.set()
+
+    def interrupt(self, why: str, reason: str) -> None:
+        """Ends the call because its core is shutting down."""
+        self.fail(Closed(why, reason))
+
+    def deadline(self) -> float:
+        return self.began + self.core.timeout
+
+    def overdue(self) -> Error:
+        return self.target.unavailable()
+
+    def wait(self) -> T:
+        try:
+            for seconds in self._slices():
+                self.done.wait(seconds)
+            return self.result
+        except BaseException:
+            self.stop()
+            raise
+        finally:
+            self.core.rest_before_fork()
+
+    async def wait_async(self) -> T:
+        try:
+            await self.done.wait_async(0)  # a loop over finished calls must still be cancelable
+            for seconds in self._slices():
+                await self.done.wait_async(seconds)
+            return self.result
+        except BaseException:
+            self.stop()
+            raise
+
+    def _slices(self) -> Iterator[float]:
+        """Yields times to wait until the call has succeeded, and raises if it fails or is overdue."""
+        planned, catch_up_until = now(), 0.0
+        while not self.done.is_set:
+            at = now()
+            if at - planned > _PAUSE and at - catch_up_until > _MAX_SLICE:
+                catch_up_until = at + _MAX_SLICE  # the process was paused, including the background thread
+            planned = min(max(self.deadline(), catch_up_until), at + _MAX_SLICE)
+            if planned <= at and not self.done.is_set:
+                raise self.overdue()
+            yield planned - at
+        if self.error:
+            raise copy_error(self.error)
+
+
+class Queues:
+    """A local queue for each path, in call order. The first `width` calls of a queue may proceed."""
+
+    def __init__(self, width: int) -> None:
+        self._width = width
+        self._queues: dict[str, list[Call[Any]]] = {}
+        self._paths: dict[Call[Any], tuple[str, ...]] = {}
+
+    def enter(self, call: Call[Any], paths: tuple[str, ...]) -> None:
+        if call not in self._paths:
+            self._paths[call] = paths
+            for path in paths:
+                insort(self._queues.setdefault(path, []), call)
+
+    def leave(self, call: Call[Any]) -> None:
+        for path in self._paths.pop(call, ()):
+            queue = self._queues[path]
+            queue.remove(call)
+            for successor in queue[: self._width]:
+                successor.wake()
+            if not queue:
+                del self._queues[path]
+
+    def blocker(self, call: Call[Any]) -> Call[Any] | None:
+        """Returns the running call that this one is waiting for, if any. Safe in any thread."""
+        for path in self._paths.get(call, ()):
+            front = self._queues.get(path, [])[: self._width]
+            if front and front[-1] < call:
+                return self.blocker(front[0]) or front[0]
+        return None
 
 
 class _Budget:
-    """Allows ten things at once, and then one each second."""
+    """Allows a burst of ten, and then one per second."""
 
     def __init__(self) -> None:
         self._full_at = 0.0
@@ -50,22 +175,24 @@ class _Budget:
 
 
 class Core:
+    """Ends with `close`, at interpreter exit, and in a forked child."""
+
     def __init__(self, config: Config, label: str, ttl: float, timeout: float, *, circuit_breaker: bool) -> None:
-        self.label, self.ttl, self.timeout = label, ttl, timeout
+        self.label, self.ttl, self.timeout, self.circuit_breaker = label, ttl, timeout, circuit_breaker
         self.hostname = _native.sockets.gethostname().encode(errors="replace")[:_MAX_HOST_BYTES].decode(errors="ignore")
-        self._circuit_breaker = circuit_breaker
         certificates = Certificates(config)
         self.loop = Loop()
-        self.router = Router(self.loop, config, certificates, current_host().log, self._wake_requests)
-        self._topics: dict[Link, Topics] = {}
+        self.router = Router(self.loop, config, certificates, current_host().log, self._wake_calls)
         self.calls: set[Call[Any]] = set()
-        self.permit_queues: dict[object, Any] = {}
+        self.unqueued = Queues(width=1)
+        """Lock requests that the server has not yet queued or decided."""
+        self.rate_waiters = Queues(width=6)
         self.closing = False
         self.closed = Latch()
         self.may_explain, self.may_warn = _Budget().take, _Budget().take
         self._pid = os.getpid()
-        self._sessions: list[Session] = []
-        self.loop.call(lambda: self.loop.spawn(self._sweep()))
+        self._sessions: dict[Link, Session] = {}
+        self._watch_streams: dict[Link, WatchStream] = {}
         self.loop.start(self._on_end)
         cores.add(self)
         if "multiprocessing.util" in sys.modules and sys.modules["multiprocessing"].parent_process():  # its children skip atexit
@@ -74,93 +201,67 @@ class Core:
     def inherited(self) -> bool:
         return self._pid != os.getpid()
 
+    def post(self, function: Callable[[], object]) -> None:
+        """Runs a function in the background thread, which a forked child does not have."""
+        if not self.inherited():
+            self.loop.call(function)
+
     def submit(self, call: Call[Any], task: Callable[[], Task]) -> None:
-        self.calls.add(call)  # before the look at `closing`, so that either this call or `close` sees the other
+        self.calls.add(call)  # before checking `closing`, so that either this call or `close` sees the other
         if self.closing:
             self.calls.discard(call)
             raise Closed("the client is closed", "closed")
-        self.loop.call(lambda: self.loop.spawn(task()))
-
-    def reject_in_outage(self, link: Link, wait: float) -> None:
-        """Raises Unavailable for a request with a limit while the circuit breaker is open."""
-        if wait < math.inf and self._circuit_breaker and link.breaker.is_open:
-            raise Unavailable(f"the service is down, and the circuit breaker is open: {link.describe()}", "circuit_open")
+        self.post(lambda: self.loop.spawn(task()))
 
     def warn(self, host: Host, message: str) -> None:
         if self.may_warn():
             host.log(logging.WARNING, message)
 
-    def topics(self, link: Link) -> Topics:
-        return self._topics.setdefault(link, Topics(link))
+    def watch_stream(self, link: Link) -> WatchStream:
+        return self._watch_streams.setdefault(link, WatchStream(link))
 
-    def _wake_requests(self) -> None:
-        for claim in self.claims():
-            if not claim.granted and not claim.holding.queued:
-                claim.holding.changed.notify()
+    def session(self, link: Link) -> Session:
+        """Returns the session at a cluster, opening one if necessary. Background thread only."""
+        session = self._sessions.get(link)
+        if session and session.is_stale():
+            self.loop.spawn(session.end())
+        if not session or session.over:
+            session = self._sessions[link] = Session(link, self.ttl, self.label, self.hostname)
+        return session
 
-    def session(self, link: Link, ttl: float | None) -> Session:
-        """Returns the session for a new owner. Only the background thread may call it."""
-        ttl = ttl or self.ttl
-        for session in self._sessions:
-            fits = session.link is link and session.ttl == ttl
-            if fits and not session.over and session.waiting < _MAX_WAITING and not self._is_stale(session):
-                return session
-        self._end_idle_sessions()
-        self._sessions.append(Session(link, ttl, self.label, self.hostname))
-        return self._sessions[-1]
+    def _wake_calls(self) -> None:
+        for call in self.calls.copy():
+            call.wake()
 
-    def _is_stale(self, session: Session) -> bool:
-        """Reports whether nothing uses a session that may have expired, in an outage or while the process was paused."""
-        return not session.validity.left() and not session.writing and not any(holding.users for holding in session.holdings)
-
-    def _end_idle_sessions(self) -> None:
-        self._sessions = [session for session in self._sessions if not session.over]
-        idle = [session for session in self._sessions if not (session.holdings or session.writing) or self._is_stale(session)]
-        counts: Counter[Link] = Counter()
-        for session in sorted(idle, key=lambda session: -session.idle_since):
-            counts[session.link] += 1
-            if counts[session.link] > _MAX_IDLE_SESSIONS or now() - session.idle_since > _IDLE_LASTS or self._is_stale(session):
-                self.loop.spawn(session.end())
-
-    async def _sweep(self) -> None:
-        while True:
-            await sleep(_IDLE_LASTS / 6)
-            self._end_idle_sessions()
-
-    def claims(self) -> list[Claim]:
-        return [call for call in self.calls.copy() if isinstance(call, Claim)]
+    def _holders(self) -> list[Call[Any]]:
+        return [call for call in self.calls.copy() if call.granted and not call.stopped]
 
     def close(self) -> float:
-        """Begins to close, and returns how many seconds that takes at most. Holders get their margins."""
+        """Starts closing, and returns how many seconds that takes at most. Holders get their margins."""
         if self.inherited():
             return 0
         if not self.closing:
             self.closing = True
-            self.loop.call(lambda: self.loop.spawn(self._close()))
-        return max((claim.margin for claim in self.claims() if not claim.given_up), default=0) + RELEASE_PATIENCE + 0.5
+            self.post(lambda: self.loop.spawn(self._close()))
+        return max((call.margin for call in self._holders()), default=0) + RELEASE_TIMEOUT + 0.5
 
-    def _interrupt(self, why: str) -> None:
+    def _interrupt(self, why: str, reason: str) -> None:
         for call in self.calls.copy():
-            if isinstance(call, Claim) and call.granted:
-                call.lose(why, "closed")
-            else:
-                call.fail(Closed(why, "closed"))
-                call.give_up()
+            call.interrupt(why, reason)
 
     async def _close(self) -> None:
-        self._interrupt("the client is closed")
-        for claim in self.claims():
-            while claim.granted and not claim.given_up and not claim.giving_back:
-                await sleep(0.01)
-        end, pending = now() + RELEASE_PATIENCE, set(self._sessions)
+        self._interrupt("the client is closed", "closed")
+        while self._holders():
+            await sleep(0.01)
+        end, pending = now() + RELEASE_TIMEOUT, set(self._sessions.values())
 
         async def end_session(session: Session) -> None:
             await session.end()
             pending.remove(session)
 
-        for session in self._sessions:
+        for session in pending.copy():
             self.loop.spawn(end_session(session))
-        while (pending or self.claims()) and now() < end:
+        while (pending or self.calls) and now() < end:
             await sleep(0.002)
         self.loop.stopped = True
 
@@ -169,33 +270,40 @@ class Core:
         if bug:
             trace = "".join(traceback.format_exception(type(bug), bug, bug.__traceback__))
             self.router.home.log(logging.ERROR, f"the background thread has failed; please report this bug\n{trace}")
-        self._interrupt("the background thread of the client has ended")
-        for claim in self.claims():
-            claim.ended.set()
+        self._interrupt("the client's background thread has ended", "closed")
         cores.discard(self)
         self.closed.set()
 
     def rest_before_fork(self) -> None:
-        """uWSGI forks without telling Python. A worker hangs if another thread of the master wanted the GIL just then."""
+        """uWSGI forks without telling Python. A worker hangs if another thread wanted the GIL just then."""
         uwsgi = sys.modules.get("uwsgi")
-        if uwsgi and uwsgi.worker_id() == 0 and not uwsgi.mule_id() and all(call.given_up for call in self.calls.copy()):
+        if uwsgi and uwsgi.worker_id() == 0 and not uwsgi.mule_id() and all(call.stopped for call in self.calls.copy()):
             self.closed.wait(self.close(), THREADS)
             Latch().wait(0.01, THREADS)  # for the thread's last steps
 
     def disown(self, *, just_forked: bool) -> None:
-        """A forked child holds no lock of its parent, and must not use its connections."""
+        """A forked child holds none of its parent's locks, and must not use its connections."""
         self.loop.stopped = True
         while self.loop.sockets:
             sock = self.loop.sockets.pop()
             if just_forked:
                 sock.close()
             else:
-                sock.detach()  # the program may have closed the descriptor, and got its number again
+                sock.detach()  # the application may have closed the descriptor and reused its number
+        self._interrupt("it belongs to the parent process", "forked")
+
+    def exit(self) -> None:
+        """Releases all locks, unless a daemon thread may still be working under one. Then they expire."""
+        alone = all(thread is threading.current_thread() or thread.name == "lockstep" for thread in threading.enumerate())
         for call in self.calls.copy():
-            if isinstance(call, Claim) and call.granted:
-                call.problem()
-            else:
-                call.fail(Closed("the request belongs to the parent process", "forked"))
+            if alone or not call.granted:
+                call.stop()
+        if not self._holders():
+            self.closed.wait(self.close(), THREADS)
+            return
+        end = now() + RELEASE_TIMEOUT
+        while now() < end and any(call.stopped for call in self.calls.copy()):
+            Latch().wait(0.01, THREADS)
 
 
 def _after_fork() -> None:
@@ -205,22 +313,10 @@ def _after_fork() -> None:
 
 @atexit.register
 def _at_exit() -> None:
-    """Releases all locks, unless a daemon thread may still be working under one. Then they expire."""
-    alone = all(thread is threading.current_thread() or thread.name == "lockstep" for thread in threading.enumerate())
     try:
         for core in cores.copy():
-            if core.inherited():
-                continue
-            for claim in core.claims():
-                if alone or not claim.granted:
-                    claim.give_up()
-            if all(claim.given_up for claim in core.claims()):
-                core.closed.wait(core.close(), THREADS)
-                continue
-            end = now() + RELEASE_PATIENCE
-            for claim in core.claims():
-                if claim.given_up:
-                    claim.ended.wait(end - now(), THREADS)
+            if not core.inherited():
+                core.exit()
     except KeyboardInterrupt:
         pass
 

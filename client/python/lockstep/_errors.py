@@ -55,7 +55,7 @@ class Exhausted(Rejected):
 
 _BY_REASON: dict[str, type[Error]] = {
     "": Unavailable, "not_bound": Unavailable, "too_slow": Unavailable, "deadlock": Deadlock, "died": Deadlock, "version": ValueChanged,
-    "moved": Rejected, "moving": Rejected,
+    "moved": Rejected, "moving": Rejected, "adopted": NotAcquired,
 }
 _BY_CODE: dict[str, type[Error]] = {
     "unauthenticated": Denied, "permission_denied": Denied, "aborted": NotAcquired, "resource_exhausted": Exhausted,
@@ -66,3 +66,8 @@ _BY_CODE: dict[str, type[Error]] = {
 def error_for(code: str, message: str, reason: str) -> Error:
     """Returns the error for a code of the Connect protocol."""
     return _BY_REASON.get(reason, _BY_CODE.get(code, Unavailable))(message, reason)
+
+
+def copy_error(error: Error) -> Error:
+    """Raising a stored error itself would keep the caller's frames, and their grants, alive."""
+    return type(error)(str(error), error.reason)

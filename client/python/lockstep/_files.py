@@ -89,6 +89,10 @@ def is_pem(value: str) -> bool:
     return "-----BEGIN" in value
 
 
+def is_server_name(name: str) -> bool:
+    return bool(re.fullmatch(r"([\w-]+(\.[\w-]+)*)?", name, re.ASCII))
+
+
 def split_address(address: str, at: str = "endpoints") -> tuple[str, int]:
     if "@" in address:  # it may have a password
         raise ConfigError(f"{at}: an address has credentials: use host:port, such as 10.0.0.1:7411")
@@ -116,6 +120,10 @@ def _cluster(name: str, node: Node, folder: str) -> Cluster:
             raise options[option].wrong("write the name of a file, not its content")
     files = [os.path.join(folder, _text(options[option])) for option in required[1:]]
     server_name, only_endpoints = (_text(options[option]) if option in options else "" for option in ("server-name", "only-endpoints"))
+    if not is_server_name(server_name):
+        raise options["server-name"].wrong("write a DNS name, such as locks.example.com")
+    if only_endpoints not in ("", "true", "false"):
+        raise options["only-endpoints"].wrong("write true or false")
     return Cluster(name, [_text(item) for item in items], files, server_name, only_endpoints)
 
 

@@ -6,12 +6,13 @@ import math
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from typing import Any, NoReturn, TypeVar
 
-from ._call import Call
-from ._claim import RELEASE_PATIENCE, Claim
+from ._claim import Claim
 from ._clock import now
-from ._errors import Error, LockLost
+from ._core import RELEASE_TIMEOUT, Call
+from ._errors import Error, copy_error
 from ._holding import Fence
 from ._host import logger
+from ._link import Wanted
 from ._terms import DAY, Seconds, check_value, seconds
 
 T = TypeVar("T")
@@ -20,10 +21,11 @@ _TICK = 1.0
 
 
 class Grant:
-    """Locks that the program holds. Any thread may use it. If the program drops it, the client warns and releases the locks."""
+    """Held locks. Any thread may use it. A dropped grant logs a warning, and stays held."""
 
-    def __init__(self, client: object, claim: Claim) -> None:
-        self._client, self._claim = client, claim  # a client that nobody refers to closes
+    def __init__(self, claim: Claim, site: str) -> None:
+        self._site, self._claim = site, claim
+        self._released = False  # by the application
 
     @property
     def path(self) -> str:
@@ -53,7 +55,7 @@ class Grant:
     def check(self) -> None:
         """Raises LockLost unless more than the margin remains. It reads the clocks, and sends nothing."""
         if problem := self._claim.problem():
-            raise LockLost(str(problem), problem.reason)
+            raise copy_error(problem)
 
     def remaining(self) -> float:
         """Returns for how many seconds the program may still act, including the margin."""
@@ -61,21 +63,23 @@ class Grant:
 
     def release(self) -> None:
         """Frees the locks, and then raises LockLost if they were lost. After 2 seconds it leaves the rest to the background."""
-        claim, first = self._claim, not self._claim.given_up
-        claim.give_up()
+        claim, first = self._claim, not self._released
+        self._released = True
+        claim.stop()
         if first and not claim.core.loop.is_current():  # the collector can leave a block in the background thread
-            self._warn_unless(claim.ended.wait(RELEASE_PATIENCE))
+            self._warn_unless(claim.ended.wait(RELEASE_TIMEOUT))
             claim.core.rest_before_fork()
         self._raise_loss()
 
     def release_async(self) -> Coroutine[Any, Any, None]:
         """Is `release` for asyncio. The release begins with the call, so no cancellation prevents it."""
-        claim, first = self._claim, not self._claim.given_up
-        claim.give_up()
+        claim, first = self._claim, not self._released
+        self._released = True
+        claim.stop()
 
         async def release_async() -> None:
             if first:
-                self._warn_unless(await claim.ended.wait_async(RELEASE_PATIENCE))
+                self._warn_unless(await claim.ended.wait_async(RELEASE_TIMEOUT))
             self._raise_loss()
 
         return release_async()
@@ -108,15 +112,15 @@ class Grant:
         claim, length = self._claim, seconds("hold", hold, 0.1, 30 * DAY)
         return self._call(lambda wanted: claim.extend(length, wanted))
 
-    def _call(self, work: Callable[[Callable[[], bool]], Awaitable[T]]) -> Call[T]:
+    def _call(self, work: Callable[[Wanted], Awaitable[T]]) -> Call[T]:
         claim = self._claim
 
-        async def while_held(wanted: Callable[[], bool]) -> T:
+        async def while_held(wanted: Wanted) -> T:
             try:
                 return await work(lambda: wanted() and claim.remaining() > 0)
             except Error as error:
                 if error.reason == "not_holder":
-                    claim.holding.end("it was taken away", "broken")
+                    claim.holding.end("it was force-released", "broken")
                 raise claim.problem() or error from None
 
         if not self.remaining():  # within the margin, the program may still record how far it has come
@@ -129,21 +133,19 @@ class Grant:
 
     def _raise_loss(self) -> None:
         if loss := self._claim.loss():
-            raise LockLost(str(loss), loss.reason)
+            raise copy_error(loss)
 
     def __repr__(self) -> str:
-        return f"Grant(path={self.path!r}, token={self.token}, floor={self.floor})" if self._claim.granted else "Grant()"
+        return f"Grant(path={self.path!r}, token={self.token}, floor={self.floor})"
 
     def __del__(self) -> None:
-        if not hasattr(self, "_claim"):  # Ctrl-C has interrupted the constructor
-            return
-        if self._claim.granted:
-            self._claim.lose("the program has dropped its grant without a release, so the client releases it", "dropped")
-        else:
-            self._claim.give_up()
+        claim = getattr(self, "_claim", None)  # Ctrl-C may have interrupted the constructor
+        if claim and not claim.stopped and not claim.lost.is_set:
+            message = f"the grant of {self.path}, acquired at {self._site}, was dropped without a release, and stays held"
+            claim.core.post(lambda: claim.core.warn(claim.host, message))
 
     def __await__(self) -> NoReturn:
-        self._claim.give_up()
+        self._claim.stop()
         raise TypeError("acquire() blocks, and cannot be awaited: use `async with`, or acquire_async() and release_async()")
 
     def __reduce__(self) -> NoReturn:
@@ -157,7 +159,6 @@ class Lost:
         self._grant, self._claim = grant, grant._claim
 
     def is_set(self) -> bool:
-        self._claim.problem()
         return self._claim.loss() is not None
 
     __bool__ = is_set

@@ -10,6 +10,7 @@ from ._clock import Span
 from ._errors import Error
 from ._http import Json
 from ._loop import Signal
+from ._terms import Terms
 
 
 class Fence(NamedTuple):
@@ -22,14 +23,12 @@ class Fence(NamedTuple):
 class Holding:
     """Only the background thread changes it. Reentrant claims share one."""
 
-    def __init__(self, paths: tuple[str, ...], owner: int, validity: Callable[[], float]) -> None:
-        self.paths, self.owner, self.validity = paths, owner, validity
+    def __init__(self, terms: Terms, owner: int = 0, validity: Callable[[], float] = lambda: math.inf) -> None:
+        self.terms, self.owner, self.validity = terms, owner, validity
         self.users = 1
         self.changed = Signal()
         self.sequence = 0
         self.sent = Span()
-        self.wait_until = 0.0
-        self.trace_header = ""
         self.queued = False
         self.settled = False
         """The request will get no further grant. If it lacks some and has no error, it should be made again."""
@@ -39,6 +38,12 @@ class Holding:
         self.must_stop: tuple[str, str] | None = None
         """Why the service has ended a grant or wants it back, as a sentence and as a word."""
         self.ended = False
+
+    def is_complete(self) -> bool:
+        return len(self.fences) == len(self.terms.paths)
+
+    def identify(self, path: str) -> Json:
+        return {"owner": self.owner, "path": path, "token": self.fences[path].token}
 
     def hold_left(self) -> float:
         return self.hold.left() if self.hold else math.inf

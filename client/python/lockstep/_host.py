@@ -111,10 +111,10 @@ def current_host() -> Host:
     return THREADS
 
 
-def current_task() -> Any:
+def running_loop() -> Any:
     asyncio = sys.modules.get("asyncio")
     try:
-        return asyncio and asyncio.current_task()
+        return asyncio and asyncio.get_running_loop()
     except (RuntimeError, AttributeError):  # this thread runs no loop; another one may be importing asyncio
         return None
 

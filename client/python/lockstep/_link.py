@@ -17,6 +17,9 @@ from ._loop import Loop, Semaphore, Signal, sleep
 from ._names import Name
 from ._tls import Certificates
 
+Wanted = Callable[[], bool]
+"""Reports whether the caller still wants the response."""
+
 RPC_TIMEOUT = 3.0  # a node itself retries for 2 s
 CONNECTIONS = 6
 """Requests share so many connections. Heartbeats and streams do not wait for them."""
@@ -47,7 +50,7 @@ class _Node:
 class Link:
     """The way to one cluster. Only `describe` and the breaker's properties are for other threads.
 
-    In a federation, it calls on_status when a node has told its status, and on_failure again and again while none serves requests.
+    It calls on_status for each status of a federated node, and on_failure repeatedly in an outage.
     """
 
     def __init__(
@@ -66,8 +69,9 @@ class Link:
         self._moved = Signal()
         self._slots = Semaphore(CONNECTIONS)
         self._searching = False
-        self.answered_at = -math.inf
-        """When a node last said that the cluster has a quorum."""
+        self.progress_at = -math.inf
+        """When the cluster last responded to a request that changes locks."""
+        self.blocking_waits = 0
         self.epoch = ""
         self.breaker = Breaker(loop, self._is_up)
 
@@ -79,7 +83,7 @@ class Link:
     def join(self, cluster: str, addresses: Iterable[str]) -> None:
         """Takes what the table of a federation says of the cluster."""
         self.cluster, self.federated = cluster, True
-        if self._config.endpoints and self._config.only_endpoints:
+        if self._config.only_endpoints:
             return
         listed = {}
         for address in addresses:
@@ -102,7 +106,7 @@ class Link:
                 for connection in node.busy:
                     connection.close()
 
-    async def call(self, method: str, request: Json, wanted: Callable[[], bool], headers: str = "") -> Json:
+    async def call(self, method: str, request: Json, wanted: Wanted, headers: str = "") -> Json:
         """Repeats a request until it is answered or rejected. It raises Unavailable once the answer is no longer wanted."""
         tries = 0
         while True:
@@ -120,12 +124,14 @@ class Link:
 
     async def attempt(self, method: str, request: Json, headers: str = "", timeout: float = RPC_TIMEOUT) -> Json:
         """Sends a request once."""
-        node = await self._choose()
+        node, stale = await self._choose(), "consistency" in request
+        if stale and node.failure:  # any node of the cluster may be able to serve it, even without a quorum
+            node = _random.choice([other for other in self._nodes.values() if other.answered_at > -math.inf] or [node])
         connection = self._take(node, timeout)
         try:
             await self._open(node, connection)
             answer = await connection.post(method, request, headers)
-            if "consistency" not in request:  # a stale read needs no leader
+            if not stale:
                 node.failure = None
                 self.breaker.served()
             return answer
@@ -150,8 +156,7 @@ class Link:
         """Sends the cheapest request that needs a quorum. Wrong credentials and a quota that is used up are no outage."""
         if self.removed:
             return True  # or the probes would never end
-        if self.federated:
-            self._on_failure(self)
+        self._on_failure(self)
         try:
             await self.attempt("ClusterService/ListMembers", {})
         except Error as error:
@@ -267,7 +272,6 @@ class Link:
         node.answered_at, node.leads_in = now(), int(status.get("term", 0)) if status.get("serving") else 0
         node.failure = None if status.get("quorum") else Unavailable("the node reaches no majority of the cluster")
         if not node.failure:
-            self.answered_at = now()
             before, self.epoch = self.epoch, f"{status.get('clusterId')}/{status.get('epoch')}"
             if self._node and before not in ("", self.epoch):  # watches may be waiting for a position of the old epoch
                 self._move(node)

@@ -10,19 +10,22 @@ import weakref
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import Any, NoReturn, TypeVar, cast
+from types import FrameType
+from typing import Any, TypeVar, cast
 
+from ._acquire import SessionClaim
+from ._blocks import Block, current_caller, on_stack
 from ._claim import Claim
-from ._errors import Error, LockLost, NotAcquired
+from ._core import Core
+from ._errors import Error, LockLost, NotAcquired, Rejected, copy_error
 from ._grant import Grant
-from ._host import current_task
-from ._owners import current_actor
+from ._lease import Adoption
 from ._terms import Terms
 from ._trace import AcquireSpan
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-_WITHDRAW_PATIENCE = 0.5
+_WITHDRAW_TIMEOUT = 0.5
 
 _decorated: ContextVar[Grant] = ContextVar("lockstep.grant")
 
@@ -44,37 +47,16 @@ def _as_current(grant: Grant) -> Iterator[None]:
         _decorated.reset(before)
 
 
-def _statement() -> object:
-    """Identifies the frame with the `with` statement. A generator may enter it in one thread and leave it in another."""
-    frame = sys._getframe(1).f_back
-    return frame and (id(frame), frame.f_code)
+def _call_site() -> str:
+    frame = sys._getframe(1)
+    while frame.f_back and frame.f_globals.get("__package__") == __package__:
+        frame = frame.f_back
+    return f"{frame.f_code.co_filename}:{frame.f_lineno}"
 
 
 def _keep(grants: list[Grant], grant: Grant) -> Grant:
     grants.append(grant)
     return grant
-
-
-class _Block:
-    def __init__(self, grant: Grant, statement: object) -> None:
-        self.grant, self.statement, self.actor = grant, statement, current_actor()
-        self.task: Any = None
-        self.cancelled = False
-
-    def cancel_at_loss(self) -> None:
-        self.task = current_task()
-        loop, ref = self.task.get_loop(), weakref.ref(self)
-
-        def cancel() -> None:
-            block = ref()
-            if block and block.task and not block.cancelled:
-                block.cancelled = block.task.cancel()
-
-        def on_loss() -> None:
-            with suppress(RuntimeError):  # the loop is closed
-                loop.call_soon_threadsafe(cancel)
-
-        self.grant._claim.lost.listen(on_loss)
 
 
 class Lock:
@@ -84,9 +66,9 @@ class Lock:
     In `async with`, a loss also cancels the block.
     """
 
-    def __init__(self, client: object, terms: Terms, new_claim: Callable[[Terms, bool], Claim], *, detached: bool) -> None:
-        self._client, self._terms, self._new_claim, self._detached = client, terms, new_claim, detached
-        self._blocks: dict[_Block, None] = {}
+    def __init__(self, get_core: Callable[[], Core], terms: Terms, within: Grant | None = None) -> None:
+        self._get_core, self._terms, self._within = get_core, terms, within
+        self._blocks: list[Block] = []
         self._acquired: weakref.WeakKeyDictionary[object, list[Grant]] = weakref.WeakKeyDictionary()
 
     def __repr__(self) -> str:
@@ -95,11 +77,11 @@ class Lock:
     def __bool__(self) -> bool:
         raise TypeError("lock() only describes a lock: take it with `with`, acquire() or try_acquire()")
 
-    def __reduce__(self) -> NoReturn:
-        raise TypeError("a lock cannot leave its process: pass its path")
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Lock, (self._get_core, self._terms, self._within)
 
     def acquire(self) -> Grant:
-        """Blocks until it has the locks. Keep this object or the grant, and call its `release`."""
+        """Blocks until it has the locks, which stay held until `release`. It opens no block for nesting."""
         return _keep(self._mine(), self._acquire(self._terms))
 
     def try_acquire(self) -> Grant | None:
@@ -117,29 +99,29 @@ class Lock:
     def acquire_async(self) -> Coroutine[Any, Any, Grant]:
         """Is `acquire` for asyncio. A loss does not cancel the task."""
 
-        async def acquire_async(mine: list[Grant]) -> Grant:
-            return _keep(mine, await self._acquire_async(self._terms))
+        async def acquire_async(mine: list[Grant], site: str) -> Grant:
+            return _keep(mine, await self._acquire_async(self._terms, site))
 
-        return acquire_async(self._mine())
+        return acquire_async(self._mine(), _call_site())
 
     def try_acquire_async(self) -> Coroutine[Any, Any, Grant | None]:
         """Is `try_acquire` for asyncio."""
 
-        async def try_acquire_async(mine: list[Grant]) -> Grant | None:
+        async def try_acquire_async(mine: list[Grant], site: str) -> Grant | None:
             with suppress(NotAcquired):
-                return _keep(mine, await self._acquire_async(self._terms._replace(wait=0)))
+                return _keep(mine, await self._acquire_async(self._terms._replace(wait=0), site))
             return None
 
-        return try_acquire_async(self._mine())
+        return try_acquire_async(self._mine(), _call_site())
 
     def release_async(self) -> Coroutine[Any, Any, None]:
         """Is `release` for asyncio."""
         return self._last().release_async()
 
     def _mine(self) -> list[Grant]:
-        grants = self._acquired.setdefault(self if self._detached else current_actor(), [])
+        grants = self._acquired.setdefault(self if self._terms.detached else current_caller(), [])
         for grant in grants.copy():
-            if grant._claim.given_up:
+            if grant._released:
                 with suppress(ValueError):  # another thread was quicker
                     grants.remove(grant)
         return grants
@@ -147,84 +129,129 @@ class Lock:
     def _last(self) -> Grant:
         try:
             # A holder that has lost a detached lock comes before its successor, whose grant it must not release.
-            return self._mine().pop(0 if self._detached else -1)
+            return self._mine().pop(0 if self._terms.detached else -1)
         except IndexError:
             raise RuntimeError(f"this thread or task does not hold {self!r}; to release for another one, use its grant") from None
 
-    def _begin(self, terms: Terms, *, blocking: bool) -> tuple[Grant, Claim]:
-        claim = self._new_claim(terms, blocking)
-        grant = Grant(self._client, claim)  # from here on, any exception drops it, which ends the claim
-        claim.core.submit(claim, claim.run)
-        return grant, claim
+    def _outer(self, core: Core) -> Claim | None:
+        """Returns the claim that a new call is nested in."""
+        if self._within:
+            outer = self._within._claim
+        else:
+            blocks = [] if self._terms.detached and self._terms.secret is None else current_caller().blocks.copy()
+            block = next(on_stack(block for block in blocks if block.grant._claim.core is core and not block.grant._released), None)
+            if not block:
+                return None
+            outer = block.grant._claim
+        if loss := outer.loss():
+            raise copy_error(loss)
+        if outer.stopped or outer.core is not core:
+            raise Rejected(f"the outer grant {outer.terms.paths[0]} was released, or belongs to another client", "invalid")
+        return outer
+
+    def _new_claim(self, terms: Terms, *, blocking: bool) -> Claim:
+        core = self._get_core()
+        outer = self._outer(core)
+        claim = SessionClaim(core, terms, outer, blocking=blocking) if terms.secret is None else Adoption(core, terms, outer)
+        claim.client = self._get_core
+        return claim
 
     def _acquire(self, terms: Terms) -> Grant:
         with AcquireSpan(terms) as traced:
-            grant, claim = self._begin(traced, blocking=True)
+            claim = self._new_claim(traced, blocking=True)
             try:
+                claim.core.submit(claim, claim.run)
                 claim.wait()
+                grant = Grant(claim, _call_site())
                 grant.check()
                 return grant
             except BaseException as error:
-                claim.give_up()
+                claim.stop()
                 if not isinstance(error, Error):
-                    claim.ended.wait(_WITHDRAW_PATIENCE)
+                    claim.ended.wait(_WITHDRAW_TIMEOUT)
                 raise
 
-    async def _acquire_async(self, terms: Terms) -> Grant:
+    async def _acquire_async(self, terms: Terms, site: str) -> Grant:
         with AcquireSpan(terms) as traced:
-            grant, claim = self._begin(traced, blocking=False)
+            claim = self._new_claim(traced, blocking=False)
             try:
+                claim.core.submit(claim, claim.run)
                 await claim.wait_async()
+                grant = Grant(claim, site)
                 grant.check()
                 return grant
             except BaseException as error:
-                claim.give_up()
+                claim.stop()
                 if not isinstance(error, (Error, GeneratorExit)):
-                    await claim.ended.wait_async(_WITHDRAW_PATIENCE)
+                    await claim.ended.wait_async(_WITHDRAW_TIMEOUT)
                 raise
 
-    def _leave(self, statement: object) -> _Block:
-        blocks = list(self._blocks.copy())
-        found = [block for block in blocks if block.statement == statement]
-        if not found:  # ExitStack and its like call the methods from different frames
-            found = blocks if len(blocks) == 1 else [block for block in blocks if block.actor is current_actor()]
+    def _open(self, block: Block, grant: Grant) -> None:
+        block.grant = grant
+        block.caller.blocks.append(block)
+        self._blocks.append(block)
+
+    def _close(self, frame: FrameType | None) -> Block:
+        """Removes the block that is ending. A generator may leave it in another thread."""
+        blocks = self._blocks.copy()
+        found = [block for block in reversed(blocks) if block.entered_from is frame or len(blocks) == 1]
+        if not found:  # ExitStack and other wrappers enter and exit from different frames
+            mine = [block for block in blocks if block.caller is current_caller()]
+            found = list(on_stack(mine)) or mine[-1:]
         if not found:
             raise RuntimeError(f"this thread or task has not entered {self!r}")
-        del self._blocks[found[-1]]
-        return found[-1]
+        self._blocks.remove(found[0])
+        found[0].caller.blocks.remove(found[0])
+        return found[0]
 
     def __enter__(self) -> Grant:
-        block = _Block(self._acquire(self._terms), _statement())
-        self._blocks[block] = None
+        block = Block(sys._getframe().f_back or sys._getframe())
+        self._open(block, self._acquire(self._terms))
         return block.grant
 
-    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        try:
-            self._leave(_statement()).grant.release()
-        except LockLost:
-            if error is None:
-                raise
-
     async def __aenter__(self) -> Grant:
-        statement = _statement()
-        block = _Block(await self._acquire_async(self._terms), statement)
-        self._blocks[block] = None
+        block = Block(sys._getframe().f_back or sys._getframe())
+        self._open(block, await self._acquire_async(self._terms, _call_site()))
         block.cancel_at_loss()
         return block.grant
 
+    # A block that fails after a loss may have left threads running. So it does not release its
+    # locks: the claim does that when the margin has passed.
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        grant = self._close(sys._getframe().f_back).grant
+        if error is None:
+            grant.release()
+        elif not grant.lost:
+            with suppress(LockLost):
+                grant.release()
+
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        block = self._leave(_statement())
-        task, block.task = block.task, None
-        if isinstance(error, GeneratorExit):  # a coroutine that is being closed cannot wait
-            block.grant._claim.give_up()
-            return
-        # If somebody else has cancelled the task, too, it stays cancelled. Python can tell that from 3.11 on.
-        only_ours = block.cancelled and getattr(task, "uncancel", lambda: 0)() == 0
-        try:
-            await block.grant.release_async()
-        except LockLost:
-            if error is None or (only_ours and isinstance(error, sys.modules["asyncio"].CancelledError)):
-                raise
+        block = self._close(sys._getframe().f_back)
+        grant, canceled_by_loss = block.grant, block.uncancel()
+        if error is None:
+            await grant.release_async()
+        elif grant.lost:
+            if canceled_by_loss and isinstance(error, sys.modules["asyncio"].CancelledError):
+                grant.check()
+        elif isinstance(error, GeneratorExit):  # a coroutine that is being closed cannot wait
+            grant._claim.stop()
+        else:
+            with suppress(LockLost):
+                await grant.release_async()
+
+    def _for_call(self, signature: inspect.Signature, args: Any, kwargs: Any) -> Lock:
+        if not self._fields():
+            return self
+        bound = signature.bind(*args, **kwargs)
+        bound.apply_defaults()
+        paths = tuple(dict.fromkeys(path.format_map(bound.arguments) for path in self._terms.paths))
+        if any(" at 0x" in path for path in paths):
+            raise TypeError(f"{paths} has the address of an object, which differs in each process: name one of its attributes")
+        return Lock(self._get_core, self._terms._replace(paths=paths), self._within)
+
+    def _fields(self) -> set[str]:
+        return {field for path in self._terms.paths for _, field, _, _ in string.Formatter().parse(path) if field is not None}
 
     def __call__(self, function: F) -> F:
         """Runs each call of the function under the locks. A path may name its arguments, as in "/orders/{order.id}"."""
@@ -232,23 +259,12 @@ class Lock:
         if inspect.isgeneratorfunction(body) or inspect.isasyncgenfunction(body) or inspect.isclass(body):
             raise TypeError("the body would run after the release: use `with` inside it")
         signature = inspect.signature(function)
-        fields = {field for path in self._terms.paths for _, field, _, _ in string.Formatter().parse(path) if field is not None}
-        for field in fields:
+        for field in self._fields():
             if field.replace("[", ".").partition(".")[0] not in signature.parameters:
                 raise TypeError(f"{self!r} has {{{field}}}, but the function has no such argument")
 
-        def lock_for(args: Any, kwargs: Any) -> Lock:
-            if not fields:
-                return self
-            bound = signature.bind(*args, **kwargs)
-            bound.apply_defaults()
-            paths = tuple(dict.fromkeys(path.format_map(bound.arguments) for path in self._terms.paths))
-            if any(" at 0x" in path for path in paths):
-                raise TypeError(f"{paths} has the address of an object, which differs in each process: name one of its attributes")
-            return Lock(self._client, self._terms._replace(paths=paths), self._new_claim, detached=self._detached)
-
         def locked(*args: Any, **kwargs: Any) -> Any:
-            with lock_for(args, kwargs) as grant, _as_current(grant):
+            with self._for_call(signature, args, kwargs) as grant, _as_current(grant):
                 result = function(*args, **kwargs)
             if inspect.iscoroutine(result):
                 result.close()
@@ -256,7 +272,7 @@ class Lock:
             return result
 
         async def locked_async(*args: Any, **kwargs: Any) -> Any:
-            async with lock_for(args, kwargs) as grant:
+            async with self._for_call(signature, args, kwargs) as grant:
                 with _as_current(grant):
                     return await function(*args, **kwargs)
 

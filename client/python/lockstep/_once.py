@@ -6,16 +6,13 @@ import inspect
 import re
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from . import _native
 from ._errors import Error, RunRejected
 from ._grant import Grant
 from ._lock import Lock
+from ._reads import Value
 from ._terms import check_flags
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _HEADER = "lockstep runs 1"
 _MAX_RUNS = 32
@@ -90,12 +87,12 @@ def _check(run_id: str, job: object, retry: bool) -> None:
         pass  # some built-in functions have no signature
 
 
-def run(client: Client, lock: Lock, run_id: str, job: Callable[[Grant], object], retry: bool) -> bool:
+def run(read: Callable[[str], Value], lock: Lock, run_id: str, job: Callable[[Grant], object], retry: bool) -> bool:
     _check(run_id, job, retry)
     if inspect.iscoroutinefunction(job):
         raise TypeError("the job is an `async def`: use once_async")
     with lock as grant:
-        record = Record(grant.path, client.get_value(grant.path).data)
+        record = Record(grant.path, read(grant.path).data)
         if not record.is_due(run_id, retry):
             return False
         grant.set_value(record.mark(run_id, "started"))
@@ -111,10 +108,12 @@ def run(client: Client, lock: Lock, run_id: str, job: Callable[[Grant], object],
     return True
 
 
-async def run_async(client: Client, lock: Lock, run_id: str, job: Callable[[Grant], Awaitable[object]], retry: bool) -> bool:
+async def run_async(
+    read: Callable[[str], Awaitable[Value]], lock: Lock, run_id: str, job: Callable[[Grant], Awaitable[object]], retry: bool
+) -> bool:
     _check(run_id, job, retry)
     async with lock as grant:
-        record = Record(grant.path, (await client.get_value_async(grant.path)).data)
+        record = Record(grant.path, (await read(grant.path)).data)
         if not record.is_due(run_id, retry):
             return False
         await grant.set_value_async(record.mark(run_id, "started"))

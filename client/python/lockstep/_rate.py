@@ -2,72 +2,33 @@
 
 from __future__ import annotations
 
-import math
-from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from itertools import islice
-from typing import TYPE_CHECKING
 
 from ._clock import now
+from ._core import Core
 from ._errors import NotAcquired, Rejected
 from ._lease import LeaseRequest
-from ._link import CONNECTIONS
 from ._terms import DAY, Seconds, Terms, check_paths, check_wait, seconds
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _MAX_LIMIT = 100_000_000
 
 
-class _Queue:
-    """The requests of this process for one path, in the order of their arrival."""
+class _PermitRequest(LeaseRequest):
+    """Only the first few waiters for a rate are sent to the server."""
 
-    def __init__(self) -> None:
-        self.requests: OrderedDict[PermitRequest, None] = OrderedDict()
-        self.front: list[PermitRequest] = []  # replaced as a whole, because callers read it
-
-    def advance(self) -> None:
-        self.front = list(islice(self.requests, CONNECTIONS))
-
-
-class PermitRequest(LeaseRequest):
-    """Each request takes a connection, so only the first few of a path go to the service."""
-
-    _queue: _Queue | None = None
-
-    def heard_at(self) -> float:
-        front = self._queue.front if self._queue else []
-        return max(request._heard_at for request in (self, *front))
-
-    async def obtain(self) -> None:
-        key = self.terms.paths[0] if self.terms.wait else self.target.choose()  # the tries at one cluster share a queue
-        queue: _Queue = self.core.permit_queues.setdefault(key, _Queue())
-        self._queue = queue
-        queue.requests[self] = None
-        queue.advance()
+    async def acquire(self) -> None:
+        waiters, end = self.core.rate_waiters, self.began + self.terms.wait
+        if self.terms.wait:
+            waiters.enter(self, self.terms.paths)
         try:
-            await self._await_turn(queue)
-            await super().obtain()
-            if not self.given_up:
-                self._heard_at = now()
+            while not self.stopped and waiters.blocker(self):
+                if now() >= end:
+                    raise NotAcquired("timed out behind earlier calls of this process", "timed_out")
+                await self.holding.changed.wait(end - now())
+            await super().acquire()
         finally:
-            del queue.requests[self]
-            for request in islice(queue.requests, CONNECTIONS):
-                request._heard_at = max(request._heard_at, self._heard_at)
-            queue.advance()
-            if not queue.requests:
-                del self.core.permit_queues[key]
-            for request in queue.front:
-                request.holding.changed.notify()
-
-    async def _await_turn(self, queue: _Queue) -> None:
-        end = self.began + (self.terms.wait or math.inf)
-        while not self.given_up and self not in queue.front:
-            if now() >= end:
-                raise NotAcquired("the wait is over, and earlier calls of this process still wait", "timed_out")
-            await self.holding.changed.wait(end - now())
+            waiters.leave(self)
 
 
 class RateLimiter:
@@ -76,8 +37,8 @@ class RateLimiter:
     Its methods raise Rejected with the reason "permits" if others use the path with another rate.
     """
 
-    def __init__(self, client: Client, path: str, limit: int, window: Seconds) -> None:
-        self._client, self._path = client, check_paths(path)[0]
+    def __init__(self, get_core: Callable[[], Core], path: str, limit: int, window: Seconds) -> None:
+        self._get_core, self._path = get_core, check_paths(path)[0]
         self._limit = _count("limit", limit, _MAX_LIMIT)
         self._window = seconds("window", window, 0.1, 7 * DAY)
 
@@ -112,8 +73,7 @@ class RateLimiter:
             {"path": self._path, "permits": _count("permits", permits, self._limit), "of": self._limit},
             {"path": self._path + "/window", "of": self._limit + round(self._window * 1000)},
         ]
-        request = PermitRequest(self._client._running(), Terms((self._path,), {}, check_wait(wait), self._window), locks)
-        request.core.submit(request, request.run)
+        request = _PermitRequest(self._get_core(), Terms((self._path,), {}, check_wait(wait)), self._window, locks)
         try:
             yield request
         except Rejected as error:

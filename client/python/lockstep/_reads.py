@@ -6,9 +6,8 @@ import base64
 from collections.abc import Callable
 from typing import NamedTuple
 
-from ._clock import now
 from ._http import Json
-from ._link import Link
+from ._link import Link, Wanted
 from ._session import Session
 
 
@@ -66,19 +65,19 @@ def _party(explanation: Json, sessions: dict[str, Json], of: Json) -> Party:
     return Party(label, principal, of["mode"][5:].lower(), seconds, int(of.get("token", 0)), of.get("link", ""))
 
 
-async def _explain(link: Link, path: str, limit: int, wanted: Callable[[], bool]) -> tuple[Json, Callable[[Json], Party]]:
+async def _explain(link: Link, path: str, limit: int, wanted: Wanted) -> tuple[Json, Callable[[Json], Party]]:
     found = (await link.call("LockService/Explain", {"path": path, "limit": limit}, wanted))["explanation"]
     sessions = {session["session"]: session for session in found.get("sessions", ())}
     return found, lambda of: _party(found, sessions, of)
 
 
-async def explain(link: Link, path: str, wanted: Callable[[], bool]) -> LockState:
+async def explain(link: Link, path: str, wanted: Wanted) -> LockState:
     found, party = await _explain(link, path, 100, wanted)
     waiters = [party(one["waiter"]) for one in found.get("waiters", ())]
     return LockState([party(grant) for grant in found["lock"].get("holders", ())], waiters, value_of(found["lock"]))
 
 
-async def name_holders(link: Link, paths: tuple[str, ...], wanted: Callable[[], bool]) -> str:
+async def name_holders(link: Link, paths: tuple[str, ...], wanted: Wanted) -> str:
     """Returns a clause about the first holder that is in the way, or nothing."""
     for path in (*paths[:4], paths[0].rpartition("/")[0]):
         found, party = await _explain(link, path, 1, wanted)
@@ -89,14 +88,11 @@ async def name_holders(link: Link, paths: tuple[str, ...], wanted: Callable[[], 
     return ""
 
 
-async def get_value(link: Link, path: str, wanted: Callable[[], bool]) -> Value:
-    locks = (await link.call("LockService/ListLocks", {"prefix": path, "limit": 1}, wanted))["lockList"].get("locks", ())
-    return value_of(locks[0] if locks and locks[0]["path"] == path else {})
+async def get_value(link: Link, path: str, wanted: Wanted) -> Value:
+    return value_of((await link.call("LockService/GetLock", {"path": path}, wanted))["lockInfo"].get("lock", {}))
 
 
-async def set_value(
-    session: Session, path: str, data: bytes, conditions: Json, wanted: Callable[[], bool], wanted_here: Callable[[], bool] | None = None
-) -> int:
+async def set_value(session: Session, path: str, data: bytes, conditions: Json, wanted: Wanted, wanted_here: Wanted | None = None) -> int:
     """wanted_here counts only until the write is sent. After that, it must stay with its cluster, or it could take effect twice."""
     body = {"path": path, "data": base64.b64encode(data).decode(), **conditions}
     session.writing += 1
@@ -105,4 +101,3 @@ async def set_value(
         return int((await session.send("LockService/SetValue", body, wanted))["valueSet"].get("version", 0))
     finally:
         session.writing -= 1
-        session.idle_since = now()

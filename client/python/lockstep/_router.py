@@ -13,13 +13,12 @@ from typing import TypeVar
 from ._clock import now
 from ._config import Config
 from ._errors import Error, Unavailable
-from ._link import RPC_TIMEOUT, Link
+from ._link import RPC_TIMEOUT, Link, Wanted
 from ._loop import Loop, Signal, sleep
 from ._routes import Scope, Table, place_of, places_in
 from ._tls import Certificates
 
 T = TypeVar("T")
-Wanted = Callable[[], bool]
 
 MOVES = ("moved", "moving")
 """After these rejections, a request has had no effect, and is made again."""
@@ -41,12 +40,24 @@ class Router:
         self, loop: Loop, config: Config, certificates: Certificates, log: Callable[[int, str], None], on_change: Callable[[], None]
     ) -> None:
         self._loop, self._config, self._on_change = loop, config, on_change
-        self._new_link: Callable[[Config], Link] = lambda config: Link(loop, config, certificates, log, self._refresh, self.ask_around)
-        self.home = self._new_link(config)
+        self._certificates, self._log = certificates, log
+        self.home = Link(loop, config, certificates, log, self._refresh, self.ask_around)
         self.table: Table | None = None
         self._links: dict[str, Link] = {}
         self._fetching: dict[Link, tuple[Signal, list[Table]]] = {}
         self._fetched_at = self._asked_around_at = -math.inf
+
+    def _link(self, name: str) -> Link:
+        if name == self.home.cluster:
+            self._links[name] = self.home
+        if name not in self._links:
+            config = dataclasses.replace(self._config, cluster=name, endpoints=(), only_endpoints=False)
+            if entry := next((other for other in config.others if other.name == name), None):
+                only = entry.only_endpoints == "true"
+                config = dataclasses.replace(config, endpoints=entry.endpoints, server_name=entry.server_name, only_endpoints=only)
+            link = self._links[name] = Link(self._loop, config, self._certificates, self._log, self._refresh, self.ask_around)
+            link.removed = True  # until a table lists it
+        return self._links[name]
 
     def link_for(self, path: str) -> Link:
         table = self.table
@@ -74,24 +85,25 @@ class Router:
             del self._fetching[link]
             done.notify()
         for table in tables:
-            self._fetched_at = now()
             self.offer(table, replace=replace)
         return bool(tables)
 
     def offer(self, table: Table, *, replace: bool = False) -> None:
         """Takes a table if it has news. Tables cannot be merged, because they lack what the principal may not read."""
         old = self.table
+        self.home.cluster = self.home.cluster or table.cluster  # without its name, no other cluster is asked
+        related = table.federation == old.federation if old else self.home.cluster in table.clusters
+        if not related and table.cluster != self.home.cluster:
+            return
+        self._fetched_at = now()
         if table is old or (old and old.confirmed and not (table.confirmed and (replace or table.has_news_for(old)))):
             return
-        if not old:
-            self._links[table.cluster] = self.home
         for name, cluster in table.clusters.items():
-            if name not in self._links:
-                self._links[name] = self._new_link(dataclasses.replace(self._config, endpoints=(), cluster=name))
-            self._links[name].join(name, cluster.get("addresses", ()))
-            self._links[name].removed = cluster.get("stage", 0) % 3 == _REMOVED
+            link = self._link(name)
+            link.join(name, cluster.get("addresses", ()))
+            link.removed = cluster.get("stage", 0) % 3 == _REMOVED
         self.table = table
-        if old and table.has_news_for(old):
+        if not old or table.has_news_for(old):
             for link in self._links.values():
                 link.interrupt_if_silent()
             self._on_change()
@@ -102,6 +114,9 @@ class Router:
             return
         self._asked_around_at = now()
         others = [link for link in self.links() if link is not failing]
+        standalone = self.home.epoch and not self.home.federated
+        if not self.table and self.home.cluster and not standalone:
+            others = [self._link(other.name) for other in self._config.others]
         for link in sorted(others, key=lambda link: (link.breaker.is_suspicious, _random.random()))[:_CLUSTERS_ASKED]:
             self._loop.spawn(self.fetch(link))
 

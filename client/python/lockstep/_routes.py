@@ -31,6 +31,7 @@ class Table:
     """What one cluster knows: the truth about its own ranges, and a hint about the others. It never changes."""
 
     def __init__(self, message: Json) -> None:
+        self.federation: str = message.get("federation", "")
         self.cluster: str = message["cluster"]
         self.confirmed: bool = message.get("confirmed", False)
         self.clusters: dict[str, Json] = {cluster["name"]: cluster for cluster in message["clusters"]}

@@ -6,15 +6,16 @@ import base64
 import logging
 import math
 import os
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 
 from ._clock import HOLD_FACTOR, Span, now
-from ._errors import ConfigError, Denied, Error, Rejected, Unavailable, error_for
+from ._errors import ConfigError, Denied, Error, Rejected, Unavailable, copy_error, error_for
 from ._holding import Holding
 from ._http import Json
-from ._link import CONNECTIONS, RPC_TIMEOUT, Link, Stream
+from ._link import CONNECTIONS, RPC_TIMEOUT, Link, Stream, Wanted
 from ._loop import Semaphore, Signal
+from ._terms import Terms
 
 _WINDOW = 64
 _GRACE = 0.05  # of the TTL; clocks that are off by 1 % need 2 %
@@ -30,9 +31,9 @@ _WAIT_ENDS = {
 }
 
 
-def _position(message: Json, field: str = "position") -> tuple[int, int]:
-    position = message.get(field, {})
-    return int(position.get("index", 0)), position.get("n", 0)
+def position(message: Json, field: str = "position") -> tuple[int, int]:
+    at = message.get(field, {})
+    return int(at.get("index", 0)), int(at.get("n", 0))
 
 
 def word(message: Json, field: str) -> str:
@@ -41,16 +42,15 @@ def word(message: Json, field: str) -> str:
 
 
 class Session:
-    """Other threads may read `validity`, `heard_at` and `answered_at`."""
+    """Other threads may read `validity` and `heard_at`."""
 
     def __init__(self, link: Link, ttl: float, label: str, host: str) -> None:
         self.link, self.ttl = link, ttl
         self.validity = Span()
-        self.heard_at = self.answered_at = -math.inf
-        self.idle_since = now()
+        self.heard_at = -math.inf
         self.over = False
-        self.holdings: set[Holding] = set()
-        self.waiting = self.writing = 0
+        self._holdings: dict[Holding, None] = {}  # in call order, which their retries must keep
+        self.writing = 0
         self._rejection: Error | None = None
         self._header = ""
         self._changed, self._ended = Signal(), Signal()
@@ -64,39 +64,44 @@ class Session:
         self._grants: dict[int, Holding] = {}  # by token
         link.loop.spawn(self._run(label, host))
 
-    async def until_open(self, wanted: Callable[[], bool]) -> None:
+    def is_stale(self) -> bool:
+        """Reports whether the session is unused and may have expired, in an outage or a process pause."""
+        return not (self.over or self.validity.left() or self.writing or any(holding.users for holding in self._holdings))
+
+    async def until_open(self, wanted: Wanted) -> None:
         """Returns when the session is open or over. It raises Unavailable once that is no longer wanted."""
         while not self.over and not self._header:
             if not wanted():
                 raise Unavailable(self.link.describe())
             await self._changed.wait(_TICK)
 
-    async def send(
-        self, method: str, body: Json, wanted: Callable[[], bool] = lambda: True, *, urgent: bool = False, holding: Holding | None = None
-    ) -> Json:
+    async def send(self, method: str, body: Json, wanted: Wanted = lambda: True, *, urgent: bool = False) -> Json:
         """Has a request take effect at most once. Urgent ones free something, and do not wait behind the others.
 
         It raises Unavailable if the session is over, or if the answer is no longer wanted. A later request then cancels this one.
         """
+        async with self._numbered(wanted, urgent=urgent) as header:
+            return await self.call(method, {**body, "header": header}, wanted)
+
+    @asynccontextmanager
+    async def _numbered(self, wanted: Wanted, *, urgent: bool) -> AsyncIterator[Json]:
+        """Waits until a request may be sent, and yields its header."""
         async with self._turns[urgent]:
             while not self.over and (not self._header or self._sequence - self._acknowledged() >= _WINDOW):
                 await self._changed.wait()
             if self._rejection:
-                raise type(self._rejection)(str(self._rejection), self._rejection.reason)
+                raise copy_error(self._rejection)
             if self.over or not wanted():
                 raise Unavailable("the session has ended" if self.over else self.link.describe())
             sequence = self._sequence = self._sequence + 1
             self._unanswered[sequence] = None
             index, n = self._position
-            header = {"sequence": sequence, "acknowledgedThrough": self._acknowledged(), "seenThrough": {"index": index, "n": n}}
             try:
-                if holding:
-                    return await self._ask(holding, {**body, "header": header}, sequence)
-                return await self.call(method, {**body, "header": header}, wanted)
+                yield {"sequence": sequence, "acknowledgedThrough": self._acknowledged(), "seenThrough": {"index": index, "n": n}}
             finally:
                 self._answered(sequence)
 
-    async def call(self, method: str, request: Json, wanted: Callable[[], bool], headers: str = "") -> Json:
+    async def call(self, method: str, request: Json, wanted: Wanted, headers: str = "") -> Json:
         try:
             return await self.link.call(method, request, lambda: not self.over and wanted(), self._header + headers)
         except Rejected as error:
@@ -112,21 +117,27 @@ class Session:
                 return await self.send(method, body, urgent=True)
             await self._ended.wait(1)
 
-    async def acquire(self, holding: Holding, request: Json, wanted: Callable[[], bool]) -> None:
-        """Asks for locks. The outcome goes to the holding."""
-        try:
-            await self.send("LockService/Acquire", request, wanted, holding=holding)
-        except Error as error:
-            self._settle(holding, None if isinstance(error, Unavailable) else error)
+    def acquire(self, terms: Terms, owner: int, wait_until: float) -> Holding:
+        """Starts a lock request. The caller must pass the result to `free`, whatever its outcome."""
+        holding = Holding(terms, owner, lambda: self.validity.left())
+        self._holdings[holding] = None
 
-    async def _ask(self, holding: Holding, request: Json, sequence: int) -> Json:
-        """Once sent, a request for locks is repeated until its outcome is known, so that no grant is left behind."""
+        async def run() -> None:
+            try:
+                async with self._numbered(lambda: not holding.settled, urgent=False) as header:
+                    await self._ask(holding, {**_request(terms, wait_until), "owner": owner, "header": header}, header["sequence"])
+            except Error as error:
+                self._settle(holding, None if isinstance(error, Unavailable) else error)
+
+        self.link.loop.spawn(run())
+        return holding
+
+    async def _ask(self, holding: Holding, request: Json, sequence: int) -> None:
+        """Retries a lock request until its outcome is known, so that no grant is left behind."""
         self._asking[sequence], holding.sequence, holding.sent = holding, sequence, Span()
-        if holding.wait_until:
-            request["waitNs"] = max(round((holding.wait_until - now()) * 1e9), 1_000_000)
         while sequence in self._unanswered:
             try:
-                await self.call("LockService/Acquire", request, lambda: sequence in self._unanswered, holding.trace_header)
+                await self.call("LockService/Acquire", request, lambda: sequence in self._unanswered, holding.terms.trace_header)
                 while sequence in self._unanswered:  # a success counts only at its place among the events
                     await self._changed.wait()
             except Error as error:
@@ -136,7 +147,6 @@ class Session:
                     raise
                 holding.reject(error)  # this says nothing about earlier copies
                 await self._ended.wait(1)
-        return {}
 
     async def free(self, holding: Holding) -> bool:
         """Withdraws a request, or releases its grants. It returns False if the service had taken one of them away."""
@@ -156,11 +166,10 @@ class Session:
             for path, fence in holding.fences.items():
                 self._grants.pop(fence.token, None)
                 try:
-                    await self.insist("LockService/Release", {"owner": holding.owner, "path": path, "token": fence.token})
+                    await self.insist("LockService/Release", holding.identify(path))
                 except Rejected:
                     intact = False
-        self.holdings.discard(holding)
-        self.idle_since = now()
+        del self._holdings[holding]
         return intact
 
     async def end(self) -> None:
@@ -178,7 +187,7 @@ class Session:
     def _answered(self, sequence: int) -> None:
         if sequence in self._unanswered:
             del self._unanswered[sequence]
-            self.answered_at = now()
+            self.link.progress_at = now()
             self._changed.notify()
 
     def _settle(self, holding: Holding, error: Error | None = None) -> None:
@@ -189,7 +198,7 @@ class Session:
         if self.over:
             return
         self.over = True
-        for holding in self.holdings:
+        for holding in self._holdings:
             holding.end("its session has ended", "session_expired")
             self._settle(holding, self._rejection)
         self.validity, self._heartbeat = Span(), None
@@ -227,11 +236,13 @@ class Session:
                 await self._ended.wait(min(due_in, _TICK))
                 continue
             if not tries and self.validity.left() <= self.ttl / 2:  # the machine may have been suspended
-                for holding in self.holdings:
+                for holding in self._holdings:
                     holding.changed.notify()
             span = self._new_span()
             if await self._send_heartbeat(span):
                 sent, tries = span, 0
+            elif self.link.removed and self.is_stale():
+                self._expire()
             else:
                 tries += 1
                 await self.link.back_off(tries)
@@ -249,7 +260,7 @@ class Session:
             self._stream.close()  # the next stream binds the session, or learns why it cannot
         if result["state"] != "STATE_ALIVE" or self.over:
             return False
-        self._heartbeat = _position(result, "grantsPosition"), sent
+        self._heartbeat = position(result, "grantsPosition"), sent
         self._advance(self._position)
         return True
 
@@ -257,12 +268,12 @@ class Session:
         if error.reason in _GONE:
             self._expire()
         elif isinstance(error, (ConfigError, Denied)):
-            for holding in self.holdings:
+            for holding in self._holdings:
                 holding.reject(error)
 
-    def _advance(self, position: tuple[int, int]) -> None:
+    def _advance(self, to: tuple[int, int]) -> None:
         """A heartbeat counts only when the client knows all changes to the grants before it."""
-        self._position = max(self._position, position)
+        self._position = max(self._position, to)
         if self._heartbeat and self._heartbeat[0] <= self._position:
             self.validity, self._heartbeat = self._heartbeat[1], None
 
@@ -283,14 +294,14 @@ class Session:
     def _apply(self, message: Json) -> None:
         if "response" in message:
             self._apply_answer(message["response"])
-            self._advance(max(_position(body) for body in message["response"].values() if isinstance(body, dict)))
+            self._advance(max(position(body) for body in message["response"].values() if isinstance(body, dict)))
         elif "sessionState" in message:
             self._apply_state(message["sessionState"])
-            self._advance(_position(message["sessionState"]))
+            self._advance(position(message["sessionState"]))
         elif "sessionEvents" in message:
             for event in message["sessionEvents"]["events"]:
                 self._apply_event(event)
-                self._advance(_position(event))
+                self._advance(position(event))
 
     def _apply_answer(self, answer: Json) -> None:
         holding = self._asking.get(int(answer.get("sequence", 0)))
@@ -310,7 +321,7 @@ class Session:
 
     def _grant(self, holding: Holding, grant: Json) -> None:
         self._grants[holding.add(grant).token] = holding
-        if len(holding.fences) == len(holding.paths):
+        if holding.is_complete():
             self._settle(holding)
 
     def _end_wait(self, holding: Holding, outcome: Json) -> None:
@@ -342,7 +353,7 @@ class Session:
         for outcome in state.get("ended", ()):
             if holding := self._asking.get(int(outcome["sequence"])):
                 first = int(outcome.get("token", 0))
-                for token in range(first, first + len(holding.paths)):
+                for token in range(first, first + len(holding.terms.paths)):
                     if first and token in grants:
                         self._grant(holding, grants[token])
                 self._end_wait(holding, outcome)
@@ -351,6 +362,16 @@ class Session:
                 holding.end("it has ended while this client had no connection", "not_holder")
             elif "revocation" in grants[token]:
                 holding.revoke("it is being revoked")
+
+
+def _request(terms: Terms, wait_until: float) -> Json:
+    first, *others = ({"path": path, **terms.mode} for path in sorted(terms.paths))
+    request: Json = {**first, "and": others, "link": terms.link, "waitNs": -1 if terms.wait else 0}
+    if 0 < terms.wait < math.inf:
+        request["waitNs"] = max(round((wait_until - now()) * 1e9), 1_000_000)
+    if terms.hold:
+        request["holdNs"] = round(terms.hold * 1e9)
+    return request
 
 
 def _why(event: Json) -> str:

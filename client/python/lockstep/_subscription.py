@@ -1,24 +1,26 @@
-"""Follows the changes of locks, through changes of the node. Equal watches share a stream. All this runs in the background thread."""
+"""Serves all watches at one cluster from one stream. This runs in the background thread."""
 
 from __future__ import annotations
 
+import os
 from collections import deque
 from typing import NamedTuple
 
-from ._errors import Error, Unavailable, error_for
+from ._clock import now
+from ._errors import Error, Exhausted, Unavailable, error_for
 from ._http import Json
 from ._link import Link, Stream
-from ._loop import Signal
+from ._loop import Signal, sleep
 from ._reads import Value, value_of
 from ._routes import Scope, Table
-from ._session import word
+from ._session import position, word
 
 _CONFIRM_MS = 3000  # the link checks the epoch after a shorter silence
-_REOPEN_AFTER = 6.0
+_STREAM_TIMEOUT = 6.0
+_COALESCE = 0.02
+_MAX_WATCHES = 1024
 _MAX_BUFFER = 4096
-_REJECTIONS = {"REASON_INVALID": "invalid_argument", "REASON_FORBIDDEN": "permission_denied", "REASON_QUOTA": "resource_exhausted"}
-
-Position = tuple[int, int]
+_REJECTIONS = {"invalid": "invalid_argument", "forbidden": "permission_denied", "quota": "resource_exhausted"}
 
 
 class Event(NamedTuple):
@@ -35,10 +37,6 @@ class Event(NamedTuple):
     reason: str = ""
 
 
-def _position(message: Json) -> Position:
-    return int(message.get("index", 0)), int(message.get("n", 0))
-
-
 def _event(message: Json) -> Event:
     return Event(word(message, "kind"), message.get("path", ""), int(message.get("token", 0)), value_of(message), word(message, "reason"))
 
@@ -50,188 +48,168 @@ class Listing(NamedTuple):
 
 
 class Reader:
-    """One watch at one cluster. With a full buffer it leaves its subscription, so a slow program delays nobody."""
+    """One watch at one cluster. It leaves the stream while its buffer is full, so it delays no others."""
 
-    def __init__(self, topics: Topics, scope: Scope, changed: Signal) -> None:
-        self._topics, self.scope = topics, scope
-        self.events: deque[Event] = deque()
+    def __init__(self, stream: WatchStream, scope: Scope, changed: Signal) -> None:
+        self.stream, self.scope, self._changed = stream, scope, changed
         self.listing: Listing | None = None
-        """It comes before the events."""
-        self.changed = changed
-        self.subscription: _Subscription | None = None
-        self.after: Position | None = None
-        """It has had all events up to here, in `epoch`. None asks for a listing."""
-        self.epoch = ""
+        self.events: deque[Event] = deque()
+        self.after, self.epoch = (0, 0), ""
+        self.unconfirmed = False
         self.error: Error | None = None
-
-    def resume(self) -> None:
-        while not self.subscription and not self.listing:
-            self._topics.subscribe(self)
-
-    def leave(self) -> None:
-        subscription, self.subscription = self.subscription, None
-        if subscription:
-            subscription.remove(self)
-        self.changed.notify()
+        """Ends the reader. After Unavailable, a new one can start with a listing."""
+        self._confirmed_at = 0.0
 
     def put(self, events: list[Event]) -> None:
         self.events.extend(events)
         if len(self.events) >= _MAX_BUFFER:
-            self.leave()
-        self.changed.notify()
+            self.stream.remove(self)
+        self._changed.notify()
+
+    def report(self, *, confirmed: bool) -> None:
+        if confirmed and (self.unconfirmed or now() - self._confirmed_at > 1):  # every reopening confirms
+            self._confirmed_at = now()
+            self.put([Event("confirmed", self.scope[0])])
+        elif not confirmed and not self.unconfirmed:
+            self.put([Event("unconfirmed", self.scope[0])])
+        self.unconfirmed = not confirmed
+
+    def fail(self, error: Error) -> None:
+        self.error = error
+        self.stream.remove(self)
+        self._changed.notify()
 
 
-class Topics:
-    """Keeps one subscription for each scope. A second one exists only while it fetches a listing."""
+class _Group:
+    """Equal readers, which share one server watch. It resumes at the position of the slowest."""
 
-    def __init__(self, link: Link) -> None:
-        self.link = link
-        self._running: dict[Scope, _Subscription] = {}
-        self._listing: dict[Scope, list[_Subscription]] = {}  # the first has begun, and the second waits for it
+    def __init__(self) -> None:
+        self.readers: list[Reader] = []
+        self._listed: dict[str, Event] = {}
 
-    def subscribe(self, reader: Reader) -> None:
-        if reader.after and reader.epoch == self.link.epoch:
-            own = _Subscription(self, reader.scope, reader.after)
-            own.add(reader)
-            self.merge(own)
-            own.start()
-            return
-        # A listing that has begun may lack what the program has written since.
-        line = self._listing.setdefault(reader.scope, [])
-        if len(line) < 2:
-            line.append(_Subscription(self, reader.scope, None))
-        line[-1].add(reader)
-        line[0].start()
+    def request(self) -> Json:
+        slowest = min(self.readers, key=lambda reader: reader.after)
+        (path, recursive), (index, n) = slowest.scope, slowest.after
+        start: Json = {"after": {"index": index, "n": n}} if slowest.listing else {"withListing": True}
+        return {"prefix": path, "exact": not recursive, **start}
 
-    def merge(self, new: _Subscription) -> None:
-        """Of two subscriptions, the one that is behind can serve the readers of both."""
-        kept, dropped = new, self._running.get(new.scope)
-        if dropped and dropped.epoch == new.epoch:
-            kept, dropped = sorted((dropped, new), key=lambda one: one.after or ())
-        self._running[new.scope] = kept
-        for reader in list(dropped.readers) if dropped else ():
-            reader.leave()
-            if reader.epoch == kept.epoch:
-                kept.add(reader)
-        self._list_next(new)
-
-    def forget(self, ended: _Subscription) -> None:
-        if self._running.get(ended.scope) is ended:
-            del self._running[ended.scope]
-        self._list_next(ended)
-
-    def _list_next(self, done: _Subscription) -> None:
-        line = [one for one in self._listing.pop(done.scope, ()) if one is not done]
-        if line:
-            self._listing[done.scope] = line
-            line[0].start()
-
-
-class _Subscription:
-    """One stream, which ends with its last reader. The readers are at its position or beyond, and skip the events that they know."""
-
-    def __init__(self, topics: Topics, scope: Scope, after: Position | None) -> None:
-        self._topics, self._link = topics, topics.link
-        self.scope, self.after, self.epoch = scope, after, topics.link.epoch
-        self.readers: set[Reader] = set()
-        self._stream: Stream | None = None
-        self._listed: list[Event] = []
-        self._started = self._unconfirmed = False
-
-    def add(self, reader: Reader) -> None:
-        self.readers.add(reader)
-        reader.subscription = self
-
-    def remove(self, reader: Reader) -> None:
-        self.readers.remove(reader)
-        if not self.readers:
-            self._disconnect()
-            self._topics.forget(self)
-
-    def start(self) -> None:
-        if not self._started:
-            self._started = True
-            self._link.loop.call(lambda: self._link.loop.spawn(self._run()))
-
-    def _disconnect(self) -> None:
-        if self._stream:
-            self._stream.close()
-        self._stream, self._listed = None, []
-
-    async def _run(self) -> None:
-        tries = 0
-        while self.readers:
-            try:
-                await self._read()
-            except Unavailable:
-                self._disconnect()
-                self._report(confirmed=False)
-                tries += 1
-                await self._link.back_off(tries)
-            except Error as error:
-                for reader in list(self.readers):
-                    reader.error = error
-                    reader.leave()
-        self._disconnect()
-
-    async def _read(self) -> None:
-        if not self._stream:
-            where: Json = {"after": {"index": self.after[0], "n": self.after[1]}} if self.after else {"withListing": True}
-            start = {"prefix": self.scope[0], "exact": not self.scope[1], "confirmMs": _CONFIRM_MS, **where}
-            self._stream = await self._link.stream("LockService/Watch", start, "", _REOPEN_AFTER)
-            return
-        stream = self._stream
-        frame = await stream.next()
-        if self.after and self.epoch != self._link.epoch:  # positions mean nothing after a restore
-            for reader in list(self.readers):
-                reader.leave()
-        elif "listing" in frame:
-            self._list(frame["listing"])
-        elif "events" in frame:
-            self._distribute(frame["events"])
-        elif "confirmed" in frame:
-            self._report(confirmed=True)
-        elif "unconfirmed" in frame:
-            raise stream.fail(Unavailable(frame["unconfirmed"].get("detail", "")))
-        elif "ended" in frame:
-            self._end(frame["ended"])
-
-    def _report(self, *, confirmed: bool) -> None:
-        if confirmed or not self._unconfirmed:
-            for reader in list(self.readers):
-                reader.put([Event("confirmed" if confirmed else "unconfirmed", self.scope[0])])
-        self._unconfirmed = not confirmed
-
-    def _list(self, page: Json) -> None:
-        for lock in page.get("locks", ()):
-            if not self._listed or self._listed[-1].path != lock["path"]:
-                self._listed.append(Event("listed", lock["path"], int(lock.get("holders", [{}])[0].get("token", 0)), value_of(lock)))
+    def add_page(self, page: Json, epoch: str) -> None:
+        for lock in page.get("locks", ()):  # a lock with many holders has several records
+            token = int(lock.get("holders", [{}])[0].get("token", 0))
+            self._listed.setdefault(lock["path"], Event("listed", lock["path"], token, value_of(lock)))
         if page.get("more"):
             return
-        self.after, self.epoch = _position(page["info"].get("position", {})), self._link.epoch
-        listing = Listing(self._listed, Table(page["info"]["routes"]) if "routes" in page["info"] else None)
-        self._listed = []
-        for reader in list(self.readers):
-            reader.after, reader.epoch = self.after, self.epoch
-            reader.listing = listing
+        info = page["info"]
+        listing = Listing(list(self._listed.values()), Table(info["routes"]) if "routes" in info else None)
+        for reader in self.readers.copy():
+            reader.listing, reader.after, reader.epoch = listing, position(info), epoch
             reader.events.clear()  # only reports about the connection
-            reader.changed.notify()
-        if self.readers:
-            self._topics.merge(self)
+            reader.put([])
 
-    def _distribute(self, batch: Json) -> None:
-        events = {_position(one["position"]): _event(one) for one in batch.get("events", ())}
-        self.after = _position(batch["through"])
-        for reader in list(self.readers):
-            known = reader.after or (0, 0)
-            reader.after = max(known, self.after)
-            reader.put([event for at, event in events.items() if at > known])
+    def add_events(self, batch: Json) -> None:
+        events = [(position(message), _event(message)) for message in batch.get("events", ())]
+        for reader in self.readers.copy():
+            if unseen := [event for at, event in events if at > reader.after]:
+                reader.put(unseen)
+            reader.after = max(reader.after, position(batch, "through"))
 
-    def _end(self, ended: Json) -> None:
-        reason = ended.get("reason", "")
-        if reason != "REASON_HISTORY_GONE":
-            raise error_for(_REJECTIONS.get(reason, ""), ended.get("detail", ""), reason[len("REASON_") :].lower())
-        for reader in list(self.readers):
-            if reader.after and reader.after < _position(ended["oldest"]):
-                reader.after = None
-            reader.leave()
+    def end(self, ended: Json) -> None:
+        reason = ended.get("reason", "").removeprefix("REASON_").lower()
+        for reader in self.readers.copy():
+            resumable = reason == "too_slow" or (reason == "history_gone" and reader.after >= position(ended, "oldest"))
+            if not resumable:
+                reader.fail(error_for(_REJECTIONS.get(reason, ""), ended.get("detail", ""), reason))
+
+
+class WatchStream:
+    """A server stream has a fixed set of watches, so this reopens it when the readers change.
+
+    It waits for the first confirmation before it does. Otherwise, constant changes could starve
+    listings and events.
+    """
+
+    def __init__(self, link: Link) -> None:
+        self._link, self._id = link, os.urandom(16).hex()
+        self._readers: dict[Reader, _Group | None] = {}
+        self._confirmed_stream: Stream | None = None
+        self._running = self._outdated = False
+
+    def add(self, reader: Reader) -> None:
+        if reader in self._readers:
+            return
+        self._readers[reader] = None
+        self._reopen()
+        if not self._running:
+            self._link.loop.spawn(self._run())
+
+    def remove(self, reader: Reader) -> None:
+        if group := self._readers.pop(reader, None):
+            group.readers.remove(reader)
+            if not group.readers:
+                self._reopen()
+
+    def _reopen(self) -> None:
+        self._outdated = True
+        if self._confirmed_stream:
+            self._confirmed_stream.close()
+
+    def _is_reopening(self) -> bool:
+        return self._outdated and self._confirmed_stream is not None
+
+    async def _run(self) -> None:
+        self._running, failures = True, 0
+        while self._readers:
+            await sleep(_COALESCE)
+            self._outdated, self._confirmed_stream = False, None
+            try:
+                if groups := self._regroup():
+                    await self._read(groups)
+            except Unavailable:
+                if self._is_reopening():
+                    continue
+                for reader in list(self._readers):
+                    reader.report(confirmed=False)
+                failures += 1
+                await self._link.back_off(failures)
+            except Error as error:
+                for reader in list(self._readers):
+                    reader.fail(error)
+        self._running = False
+
+    def _regroup(self) -> dict[int, _Group]:
+        """Returns the groups by watch ID. New ones come last, so that a limit rejects those."""
+        groups: dict[object, _Group] = {}
+        for reader in sorted(self._readers, key=lambda reader: not reader.listing):
+            key = reader.scope, not reader.listing
+            if reader.listing and reader.epoch != self._link.epoch:
+                reader.fail(Unavailable("the cluster was restored, which invalidates positions"))
+            elif key not in groups and len(groups) == _MAX_WATCHES:
+                reader.fail(Exhausted(f"a client can have {_MAX_WATCHES} different watches: use a recursive one instead", "quota"))
+            else:
+                group = self._readers[reader] = groups.setdefault(key, _Group())
+                group.readers.append(reader)
+        return dict(enumerate(groups.values(), 1))
+
+    async def _read(self, groups: dict[int, _Group]) -> None:
+        link, epoch = self._link, self._link.epoch
+        watches = [{"watch": number, **group.request()} for number, group in groups.items()]
+        request = {"watches": watches, "confirmMs": _CONFIRM_MS, "streamId": self._id}
+        stream = await link.stream("LockService/Watch", request, "", _STREAM_TIMEOUT)
+        while groups and not self._is_reopening():
+            frame = await stream.next()
+            if epoch not in ("", link.epoch):
+                break
+            if "listing" in frame:
+                groups[int(frame["watch"])].add_page(frame["listing"], link.epoch)
+            elif "events" in frame:
+                groups[int(frame["watch"])].add_events(frame["events"])
+            elif "ended" in frame:
+                groups.pop(int(frame["watch"])).end(frame["ended"])
+                self._reopen()
+            elif "confirmed" in frame:
+                self._confirmed_stream = stream
+                for reader in [reader for group in groups.values() for reader in group.readers]:
+                    reader.report(confirmed=True)
+            elif "unconfirmed" in frame:
+                raise stream.fail(Unavailable(frame["unconfirmed"].get("detail", "")))
+        stream.close()

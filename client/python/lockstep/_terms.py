@@ -21,15 +21,34 @@ class Terms(NamedTuple):
     paths: tuple[str, ...]
     mode: Json
     wait: float = math.inf
-    ttl: float | None = None
     hold: float | None = None
     margin: float | None = None
     value: bytes = b""
     reentrant: bool = False
+    detached: bool = False
     campaign: bool = False
     on_lost: Callable[[LockLost], object] | None = None
     link: str = ""
     trace_header: str = ""
+    secret: str | None = None
+    """The lease to adopt."""
+
+    @property
+    def exclusive(self) -> bool:
+        return self.mode.get("mode") == "MODE_EXCLUSIVE"
+
+    @property
+    def shared(self) -> bool:
+        return self.mode.get("mode") == "MODE_SHARED"
+
+    def covers(self, other: Terms) -> bool:
+        """Reports whether a grant with these terms allows everything that the other request asks for."""
+        same_kind = all(self.mode.get(key) == other.mode.get(key) for key in ("mode", "of"))
+        enough = self.exclusive or (same_kind and self.mode.get("permits", 0) >= other.mode.get("permits", 0))
+        return enough and set(other.paths) <= set(self.paths)
+
+    def overlaps(self, other: Terms) -> bool:
+        return any(a == b or a.startswith(b + "/") or b.startswith(a + "/") for a in self.paths for b in other.paths)
 
 
 def seconds(name: str, value: Seconds, least: float, most: float) -> float:
@@ -64,7 +83,7 @@ def check_mode(shared: bool, permits: int, of: int) -> Json:
     if type(permits) is not int or type(of) is not int:
         raise TypeError("permits and of must be integers")
     if (shared and of) or not 1 <= permits <= (of or 1):
-        raise ValueError("a counting lock needs `of` and 1 to that many permits, and cannot be shared")
+        raise ValueError("a semaphore needs `of` and 1 to that many permits, and cannot be shared")
     return {"mode": "MODE_PERMIT", "permits": permits, "of": of} if of else {"mode": "MODE_SHARED" if shared else "MODE_EXCLUSIVE"}
 
 

@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from . import Client, ConfigError, Rejected, Unavailable, client
+from ._claim import Claim
 from ._core import cores
 
 _START_WITHIN = 60.0
@@ -47,14 +48,15 @@ class Cluster:
 
     def take_away(self, path: str) -> None:
         """Ends the grants of a lock at once, as an operator can. When it returns, the holders in this process know of their loss."""
-        claims = [claim for core in cores.copy() for claim in core.claims() if claim.granted and path in claim.terms.paths]
+        calls = [call for core in cores.copy() for call in core.calls.copy()]
+        claims = [call for call in calls if isinstance(call, Claim) and call.granted and path in call.terms.paths]
         holders = Client(data=self.data).explain(path).holders
         if not holders:
             raise Rejected(f"nobody holds {path}", "no_grant")
         for holder in holders:
             self._command("release", path, "--force", "--now", f"--token={holder.token}", "--reason=a test").check_returncode()
         for claim in claims:
-            claim.lost.wait(0 if claim.given_up else 10)
+            claim.lost.wait(0 if claim.stopped else 10)
 
     def _command(self, *args: str) -> subprocess.CompletedProcess[bytes]:
         return subprocess.run(["lockstep", *args, "--data", self.data], capture_output=True, check=False)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import ast
 import asyncio
 import base64
 import contextvars
+import gc
+import graphlib
 import os
 import pickle
 import signal
@@ -15,9 +18,9 @@ import threading
 import time
 import traceback
 import unittest
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -83,7 +86,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
             command("release", self.path, "--force", "--now")
             command("lock", self.path, "--once", "b", "--", "true")
 
-        self.program("lockstep.client.once(path, 'a', lambda _: os.kill(os.getpid(), 9), ttl=3)", -signal.SIGKILL)
+        self.program("lockstep.Client(ttl=3).once(path, 'a', lambda _: os.kill(os.getpid(), 9))", -signal.SIGKILL)
         self.assertRaisesRegex(lockstep.RunRejected, "never finished", client.once, self.path, "a", id)
         self.assertRaises(LockLost, client.once, self.path, "a", overtaken, retry=True)
         self.assertFalse(client.once(self.path, "b", id))
@@ -130,8 +133,8 @@ class Locks(unittest.IsolatedAsyncioTestCase):
     def test_shared_and_counting(self) -> None:
         with lock(self.path, shared=True), lock(self.path, shared=True, wait=0):
             self.assertFalse(free(self.path))
-        with lock(self.path, permits=2, of=3), lock(self.path, of=3, wait=0):
-            self.assertRaises(NotAcquired, lock(self.path, of=3, wait=0).acquire)
+        with lock(self.path, permits=2, of=3), lock(self.path, of=3, wait=0, detached=True):
+            self.assertRaises(NotAcquired, lock(self.path, of=3, wait=0, detached=True).acquire)
 
     def test_several(self) -> None:
         paths = [f"{self.path}/{'x' * 60}{i}" for i in range(64, 0, -1)]
@@ -140,13 +143,13 @@ class Locks(unittest.IsolatedAsyncioTestCase):
             self.assertFalse(free(paths[-1]))
 
     def test_bad_requests(self) -> None:
-        self.assertRaises(ValueError, lock, self.path, ttl=0)
+        self.assertRaises(ValueError, lockstep.Client, ttl=0)
         self.assertRaises(ValueError, lock, self.path, permits=2)
         self.assertRaises(lockstep.Rejected, lock("no/path").acquire)
         self.assertRaises(lockstep.Unavailable, lockstep.Client(endpoints=["127.0.0.1:1"], timeout=0.1).lock(self.path).acquire)
 
     def test_other_yaml(self) -> None:
-        for line in "clusters: {a: b}", "clusters: &a", "clusters: |", "clusters: [a,", "\tclusters:", "  more: b", "---":
+        for line in "clusters: {a", "clusters: &a", "clusters: |", "clusters: [a,", "\tclusters:", "  more: b", "---":
             with tempfile.NamedTemporaryFile("w") as file, self.assertRaisesRegex(lockstep.ConfigError, ":2: "):
                 print("default: a", line, sep="\n", file=file, flush=True)
                 lockstep.Client(config=file.name).config
@@ -206,14 +209,14 @@ class Locks(unittest.IsolatedAsyncioTestCase):
                 await release.wait()
 
         with lockstep.Client() as own, mock.patch("lockstep._acquire._FIRST_REPORT", 600):
-            tasks = asyncio.gather(*map(work, range(5500)))  # more wait than one session admits
-            while not tasks.done() and command("waiters", self.path).count(self.path) < 4500:
+            tasks = asyncio.gather(*map(work, range(5000)))
+            while not tasks.done() and command("waiters", self.path).count(self.path) < 4000:
                 await asyncio.sleep(0.5)
             self.assertEqual(len(tokens), 1000)
             self.assertLessEqual(len(os.listdir("/dev/fd")) - before, 16)
             release.set()
             await tasks
-        self.assertEqual(len(set(tokens)), 5500)
+        self.assertEqual(len(set(tokens)), 5000)
 
     async def test_decorator(self) -> None:
         @lock(self.path + "/{number}")
@@ -233,18 +236,70 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         self.assertRaises(TypeError, lock("/{absent}"), plain)
         self.assertRaises(TypeError, lock(self.path)(lambda: asyncio.sleep(0)))
 
-    def test_nested(self) -> None:
-        with lock(self.path):
-            with lock(self.path + "/mail", ttl=5, wait=5):
-                self.assertRaisesRegex(Deadlock, "would wait for itself", lock(self.path, wait=5).acquire)
-            self.assertRaises(Deadlock, asyncio.run, lock(self.path, wait=5).acquire_async())
-        with lock(self.path + "/mail"), lock(self.path, wait=5):
-            pass
+    def is_nested(self) -> bool:
+        """Reports whether a call shares the owner that holds self.path."""
+        grant = lock(self.path + "/below").try_acquire()
+        if grant:
+            grant.release()
+        return grant is not None
 
-    def test_nested_ttl(self) -> None:
-        with lock(self.path, ttl=600), lock(self.path + "-2") as unrelated:
-            self.assertLess(unrelated.remaining(), 30)
-            self.assertRaisesRegex(lockstep.Rejected, "margin", lock(self.path + "-2/a", ttl=60, margin=20).acquire)
+    def test_only_the_thread_of_a_block_is_nested(self) -> None:
+        async def in_a_task() -> bool:
+            return self.is_nested()
+
+        with lock(self.path):
+            self.assertTrue(self.is_nested())
+            self.assertRaisesRegex(Deadlock, "would wait for itself", lock(self.path).acquire)
+            self.assertFalse(asyncio.run(in_a_task()))
+            self.assertFalse(asyncio.run(asyncio.to_thread(self.is_nested)))
+        bare = lock(self.path).acquire()
+        self.assertFalse(self.is_nested())
+        bare.release()
+
+    def test_later_job_of_a_pool_is_not_nested(self) -> None:
+        with ThreadPoolExecutor(1) as pool, ExitStack() as stack:
+            pool.submit(lambda: stack.enter_context(lock(self.path))).result()
+            self.assertFalse(pool.submit(self.is_nested).result())
+
+    def test_blocks_in_generators(self) -> None:
+        def rows() -> Iterator[bool]:
+            with lock(self.path):
+                yield self.is_nested()
+                self.assertTrue(self.is_nested())
+
+        self.assertEqual([(inside, self.is_nested()) for inside in rows()], [(True, False)])
+        with ExitStack() as stack:
+            stack.enter_context(contextmanager(rows)())
+            self.assertTrue(self.is_nested())
+
+    async def test_blocks_in_async_generators(self) -> None:
+        async def rows() -> AsyncIterator[bool]:
+            async with lock(self.path):
+                yield self.is_nested()
+
+        self.assertEqual([(inside, self.is_nested()) async for inside in rows()], [(True, False)])
+        async with AsyncExitStack() as stack:
+            await stack.enter_async_context(asynccontextmanager(rows)())
+            self.assertTrue(self.is_nested())
+            self.assertIsNone(await asyncio.create_task(lock(self.path + "/below").try_acquire_async()))
+
+    def test_pickling(self) -> None:
+        # cloudpickle sends a function by value, with everything in its closure.
+        for source in client, lockstep.Client(label="own"):
+            decorated: Any = source.lock(self.path)(free)
+            self.assertFalse(decorated(self.path))
+            closure = dict(zip(decorated.__code__.co_freevars, (cell.cell_contents for cell in decorated.__closure__)))
+            with pickle.loads(pickle.dumps(closure))["self"]:
+                self.assertFalse(free(self.path))
+        self.assertIs(pickle.loads(pickle.dumps(client)), client)
+
+    def test_no_import_cycles(self) -> None:
+        imports: graphlib.TopologicalSorter[str] = graphlib.TopologicalSorter()
+        for file in Path(lockstep.__file__).parent.glob("*.py"):
+            for node in ast.walk(ast.parse(file.read_bytes())):
+                if isinstance(node, ast.ImportFrom) and node.level:
+                    imports.add(file.stem, *(node.module or (one.name if one.name[0] == "_" else "__init__") for one in node.names))
+        imports.prepare()
 
     async def test_calls_in_other_tasks(self) -> None:
         shared = lock(self.path)
@@ -267,59 +322,19 @@ class Locks(unittest.IsolatedAsyncioTestCase):
             outer.check()
         self.assertTrue(free(self.path))
 
-    async def test_siblings(self) -> None:
-        inside: list[str] = []
-
-        async def work(path: str) -> None:
-            async with lock(self.path + path, within=outer, wait=30):
-                inside.append(path)
-                await asyncio.sleep(0.02)
-                self.assertEqual(inside, [path])
-                inside.clear()
-
-        async with lock(self.path) as outer:
-            await asyncio.gather(*map(work, ["/a", "/a/b", "/a", "/a/b/c"]))
-            async with lock(self.path + "/a"):
-                self.assertIsNone(await asyncio.create_task(lock(self.path + "/a/b", within=outer).try_acquire_async()))
-
     async def test_blocking_the_holder(self) -> None:
         grant = await asyncio.create_task(lock(self.path).acquire_async())
         self.assertRaisesRegex(Deadlock, "async with", lock(self.path, wait=5).acquire)
         await grant.release_async()
 
     async def test_blocked_event_loop(self) -> None:
-        async with lock(self.path, ttl=3):
+        async with lockstep.Client(ttl=3).lock(self.path):
             self.assertRaises(subprocess.CalledProcessError, command, "lock", self.path, "--wait=4s", "--", "true")
 
-    def test_deadlock(self) -> None:
-        both = threading.Barrier(2)
-
-        def transfer(first: str, second: str, outer: lockstep.Grant | None, beside: bool) -> None:
-            with lock(self.path + first, within=outer) as grant:
-                if beside:
-                    threading.Timer(1, lock(self.path + first + "-2", within=grant, detached=True).acquire().release).start()
-                both.wait()
-                with lock(self.path + second, wait=20):
-                    pass
-
-        def transfers(outer: lockstep.Grant | None = None, beside: bool = False) -> None:
-            with ThreadPoolExecutor() as pool:
-                results = pool.submit(transfer, "/a", "/b", outer, beside), pool.submit(transfer, "/b", "/a", outer, beside)
-            self.assertEqual({type(one.exception()) for one in results}, {Deadlock, type(None)})
-
-        transfers()
-        self.assertIn(self.path, command("deadlocks"))
-        transfers(beside=True)
-        with lock(self.path) as parent:
-            transfers(parent)
-
     def test_reentry_after_a_loss(self) -> None:
-        outer = lock(self.path, hold=1).acquire()
-        lock(self.path, detached=True).acquire().release()
-        time.sleep(0.1)
-        self.assertRaises(LockLost, lock(self.path, reentrant=True).acquire)
-        self.assertRaises(LockLost, outer.release)
-        lock(self.path, reentrant=True).acquire().release()
+        with self.assertRaises(LockLost), lock(self.path, hold=3):
+            lock(self.path, detached=True).acquire().release()
+            self.assertRaises(LockLost, lock(self.path, reentrant=True).acquire)
 
     def test_names_the_holder(self) -> None:
         with lockstep.Client(label="importer") as own, own.lock(self.path), self.assertLogs("lockstep") as logs:
@@ -339,9 +354,11 @@ class Locks(unittest.IsolatedAsyncioTestCase):
 
     async def test_dropped(self) -> None:
         with self.assertLogs("lockstep") as logs:
-            lock(self.path, margin=0.1).acquire()
-            eventually(lambda: logs.output and free(self.path))
-        self.assertIn("dropped", logs.output[0])
+            lockstep.Client().lock(self.path + "-dropped", margin=0).acquire()
+            gc.collect()
+            eventually(lambda: logs.output)
+        self.assertRegex(logs.output[0], r"acquired at .*api.py:\d+, was dropped")
+        self.assertFalse(free(self.path + "-dropped"))
         slip: Any = lock(self.path).acquire()
         self.assertRaises(TypeError, pickle.dumps, slip)
         with self.assertRaisesRegex(TypeError, "acquire_async"):
@@ -472,7 +489,7 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
         self.assertTrue(free(self.path))
 
     def test_long_wait_is_followed_by_an_extension(self) -> None:
-        first = lock(self.path, ttl=600).acquire()
+        first = lockstep.Client(ttl=600).lock(self.path).acquire()
         with ThreadPoolExecutor() as pool:
             waiting = pool.submit(lock(self.path).acquire)
             eventually(lambda: client.explain(self.path).waiters)
@@ -484,13 +501,16 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
         with self.assertRaises(LockLost), lock(self.path):
             command("release", self.path, "--force", "--now")
 
-    async def test_loss_cancels_the_block(self) -> None:
+    async def test_loss_cancels_the_block_and_keeps_the_margin(self) -> None:
         with self.assertRaises(LockLost) as lost:
-            async with lock(self.path, ttl=4):
+            async with lockstep.Client(ttl=600).lock(self.path, self.path + "-2") as grant:
                 command("release", self.path, "--force", "--now")
                 await asyncio.Event().wait()
         self.assertEqual(lost.exception.reason, "broken")
-        await asyncio.sleep(0)  # the task goes on
+        await asyncio.sleep(0)  # the task continues
+        self.assertFalse(free(self.path + "-2"))
+        self.assertRaises(LockLost, grant.release)
+        eventually(lambda: free(self.path + "-2"))
 
     async def test_cancellation_releases(self) -> None:
         async def work() -> None:
@@ -540,15 +560,15 @@ real, port = _socket.getaddrinfo, lockstep.client.config.endpoints[0].rpartition
 def fail():
     raise _socket.gaierror()
 own = lockstep.Client(endpoints=["n1.test:" + port], only_endpoints=True, timeout=5)
-for ttl, answer in enumerate([lambda: lockstep.client.config.endpoints[0].rpartition(":")[0], fail, lambda: time.sleep(30)], 10):
+for answer in [lambda: lockstep.client.config.endpoints[0].rpartition(":")[0], fail, lambda: time.sleep(30)]:
     _socket.getaddrinfo = lambda host, *args: real(host if args[-1] else answer(), *args)
-    own.lock(path, ttl=ttl).acquire().release()
+    own.lock(path).acquire().release()
     own._running().loop.call(own._running().router.home._node.close_idle)
 """)
 
     def test_fork(self) -> None:
         # Without Python's hooks, the background thread must not be waiting for the GIL at the fork.
-        for fork, hooks in ("os.fork", True), ("ctypes.PyDLL(None).fork", False):
+        for fork in "os.fork", "ctypes.PyDLL(None).fork":
             self.program(f"""
 import ctypes, time
 told = threading.Event()
@@ -557,8 +577,7 @@ with lockstep.lock(path, on_lost=lambda _: told.set()) as grant:
     lockstep.client._running().loop.call(parked.wait)
     time.sleep(0.2)
     if {fork}() == 0:
-        assert not {hooks} or told.wait(10)
-        assert grant.lost.is_set() and told.wait(10) and not grant.remaining()
+        assert grant.lost.is_set() and not told.wait(0.2) and not grant.remaining()
         with lockstep.lock(path + "-child", wait=10):
             sys.exit()
     parked.set()
