@@ -1,12 +1,14 @@
 import { ConfigError } from "./errors.js";
 
-export function splitAddress(address: string, at = "endpoints"): { host: string; port: number } {
-  // Credentials must not be printed.
-  if (address.includes("@")) throw new ConfigError(`${at}: an address has credentials: use host:port, such as 10.0.0.1:7411`);
-  const match = /^(?:\[([^[\]]*)\]|([^:[\]]*)):(\d{1,5})$/.exec(address);
+export function parseAddress(address: string): { host: string; port: number } | undefined {
+  const match = /^(?:\[([^@[\]]*)\]|([^@:[\]]*)):(\d{1,5})$/.exec(address);
   const port = Number(match?.[3]);
-  if (!match || port < 1 || port > 65535) {
-    throw new ConfigError(`${at}: "${address}" is not an address: use host:port, such as 10.0.0.1:7411`);
-  }
-  return { host: match[1] || match[2] || "localhost", port };
+  return match && port >= 1 && port <= 65535 ? { host: match[1] || match[2] || "localhost", port } : undefined;
+}
+
+export function splitAddress(address: string, at = "endpoints"): { host: string; port: number } {
+  const parsed = parseAddress(address);
+  if (parsed) return parsed;
+  const problem = address.includes("@") ? "an address has credentials" : `"${address}" is not an address`; // never print credentials
+  throw new ConfigError(`${at}: ${problem}: use host:port, such as 10.0.0.1:7411`);
 }

@@ -1,12 +1,13 @@
 // A client's line to the worker thread. All clients of a thread share one worker.
 
-import { setImmediate, setTimeout } from "node:timers";
+import { setTimeout } from "node:timers";
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
 import { budget } from "./budget.js";
 import type { Span } from "./clock.js";
 import * as errors from "./errors.js";
-import { type Granted, type GrantState, type Message, RELEASE_PATIENCE_MS, type Requests, type Settings } from "./protocol.js";
+import { type Granted, type GrantState, type Message, RELEASE_PATIENCE_MS, type Settings } from "./protocol.js";
 import type { Logger } from "./types.js";
+import type { Args, Method, Result } from "./worker/core.js";
 
 /** build.mjs defines it. */
 declare const WORKER_SOURCE: string;
@@ -20,7 +21,8 @@ let finished = false;
 
 function beforeExit(): void {
   finished = true;
-  setImmediate(() => (finished = false)).unref();
+  // Another listener may start more work. With setImmediate, Bun would emit "beforeExit" forever.
+  setTimeout(() => (finished = false)).unref();
 }
 
 function atExit(): void {
@@ -49,17 +51,17 @@ export interface Holder {
   lose(why: string, reason: string): void;
 }
 
-interface Hooks<Result> {
+interface Hooks<T> {
   /** Withdraws the request. */
   signal?: AbortSignal;
   /** Called before any later message is read. */
-  onResult?(result: Result, id: number): void;
+  onResult?(result: T, id: number): void;
   /** Called as soon as the request is withdrawn, before its promise rejects. */
   onWithdraw?(): void;
 }
 
 interface Pending extends Hooks<any> {
-  method: keyof Requests;
+  method: Method;
   resolve(result: any): void;
   reject(error: unknown): void;
 }
@@ -89,12 +91,12 @@ export class Channel {
     return channels.has(this);
   }
 
-  call<M extends keyof Requests>(method: M, ...args: Parameters<Requests[M]>): Promise<ReturnType<Requests[M]>> {
+  call<M extends Method>(method: M, ...args: Args<M>): Promise<Result<M>> {
     return this.request(method, args, {});
   }
 
   /** Sends synchronously, so the worker gets requests in call order. */
-  async request<M extends keyof Requests, R = ReturnType<Requests[M]>>(method: M, args: Parameters<Requests[M]>, hooks: Hooks<R>) {
+  async request<M extends Method>(method: M, args: Args<M>, hooks: Hooks<Result<M>>): Promise<Result<M>> {
     const { signal } = hooks;
     signal?.throwIfAborted();
     if (!this.open) throw new errors.ClosedError("the client is closed", "closed");
@@ -104,7 +106,7 @@ export class Channel {
     this.ref(1);
     if (signal) listenersOf(signal).add(withdraw);
     try {
-      return await new Promise<R>((resolve, reject) => this.#pending.set(id, { ...hooks, method, resolve, reject }));
+      return await new Promise<Result<M>>((resolve, reject) => this.#pending.set(id, { ...hooks, method, resolve, reject }));
     } catch (error) {
       if (error instanceof errors.LockstepError) Error.captureStackTrace(error); // shows the callers instead of the message handler
       throw error;

@@ -99,7 +99,7 @@ async function whileHeld<T>(frame: Frame, request: () => Promise<T>): Promise<T>
     return await request();
   } catch (error) {
     if (error instanceof LockstepError && error.reason === "not_holder") {
-      frame.hold.update({ ended: true, mustStop: frame.hold.granted.mustStop ?? ["it was released by force", "broken"] });
+      frame.hold.update({ ended: true, mustStop: frame.hold.granted.state.mustStop ?? ["it was released by force", "broken"] });
     }
     throw frame.problem() ?? error;
   }

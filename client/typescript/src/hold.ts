@@ -38,16 +38,16 @@ export class Hold implements Holder {
   }
 
   update(state: GrantState): void {
-    Object.assign(this.granted, state);
+    Object.assign(this.granted.state, state);
     this.#checkIn(0);
   }
 
   /** Reads the clocks, and returns the loss if the work must stop. */
   loss(): LockLostError | undefined {
     this.channel.drain();
-    const { mustStop, hold, marginMs } = this.granted;
-    if (mustStop) this.lose(...mustStop);
-    else if (left(hold) <= marginMs) this.lose("its hold limit is ending", "hold_expired");
+    const { state, marginMs } = this.granted;
+    if (state.mustStop) this.lose(...state.mustStop);
+    else if (left(state.hold) <= marginMs) this.lose("its hold limit is ending", "hold_expired");
     else if (this.#validMs() <= marginMs) this.lose("it could not be extended in time", "not_extended");
     return this.#loss?.error;
   }
@@ -83,8 +83,8 @@ export class Hold implements Holder {
   }
 
   #validMs(): number {
-    const { ended, lease, session, hold } = this.granted;
-    const validity = lease ?? this.channel.validities.get(session);
+    const { ended, lease, hold } = this.granted.state;
+    const validity = lease ?? this.channel.validities.get(this.granted.session);
     return ended || !validity ? 0 : Math.min(left(validity), left(hold));
   }
 

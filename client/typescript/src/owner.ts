@@ -123,7 +123,7 @@ function secondChild(outer: Hold, terms: Terms): RejectedError {
 function holdToReenter(holds: Hold[], terms: Terms): Hold | undefined {
   const selfWait = (hold: Hold, advice: string) =>
     new DeadlockError(`${terms.paths[0]}: this call is nested in ${hold.paths[0]}, and would wait for itself: ${advice}`, "deadlock");
-  const lease = holds.find((hold) => hold.granted.lease && overlaps(hold, terms));
+  const lease = holds.find((hold) => hold.granted.state.lease && overlaps(hold, terms));
   if (lease) throw selfWait(lease, "a lease cannot acquire more locks, and already covers the paths below it");
   const same = holds.find((hold) => terms.paths.some((path) => hold.paths.includes(path)));
   if (!same) return undefined;

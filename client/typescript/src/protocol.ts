@@ -1,7 +1,7 @@
 // The messages between the program's thread and the worker thread, which does all I/O.
 
 import type { Span } from "./clock.js";
-import type { Config, Fence, Lease, LockEvent, LockState, Logger, Value } from "./types.js";
+import type { Config, Fence, Logger } from "./types.js";
 
 export const RELEASE_PATIENCE_MS = 2000;
 
@@ -46,38 +46,13 @@ export interface GrantState {
   ended?: boolean;
 }
 
-export interface Granted extends GrantState {
+export interface Granted {
+  state: GrantState;
   fences: Map<string, Fence>;
   mode: Mode;
   marginMs: number;
   /** The number under which the validity of its session is announced, or 0 for a lease. */
   session: number;
-}
-
-/** The arguments and results of requests. A claim or a watch has the number of the request that began it. */
-export interface Requests {
-  acquire(terms: Terms, owner: number, outers: number[]): Granted;
-  adopt(secret: string, marginMs: number): Granted;
-  acquireLease(terms: Terms, ttlMs: number): Lease;
-  /** Says that the program has the secret, so that the client no longer releases the lease. */
-  keepLease(claim: number): void;
-  /** Ends a claim or a watch. */
-  release(of: number): "done" | "broken" | "late";
-  extend(claim: number, holdMs: number): void;
-  setGrantValue(claim: number, path: string, value: string, untilReleased: boolean): bigint;
-  setValue(path: string, value: string, ifVersion?: string): bigint;
-  getValue(path: string): Value;
-  explain(path: string): LockState;
-  watch(path: string, recursive: boolean): number;
-  next(watch: number): LockEvent[];
-  /** Ends the sessions, except those of the claims to keep. It sets the flag when it is done. */
-  close(keep: number[], flag?: Int32Array): void;
-}
-
-export interface Request {
-  id: number;
-  method: keyof Requests;
-  args: unknown[];
 }
 
 export type Message =

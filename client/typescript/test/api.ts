@@ -208,6 +208,20 @@ test("exit", async () => {
   assert.deepEqual([await free("/node/finished"), await free("/node/interrupted")], [true, false]);
 });
 
+// Bun emits "beforeExit" again whenever a listener has scheduled an immediate, even an unreferenced one.
+test("the exit hook schedules no immediate", () => {
+  program(`import { createHook } from "node:async_hooks";
+    await lock("/node/immediate", () => {});
+    const hook = createHook({ init: (_, type) => assert.notEqual(type, "Immediate") }).enable();
+    process.emit("beforeExit", 0);
+    hook.disable();`);
+});
+
+test("scripts exit under Bun", { skip: !!spawnSync("bun", ["--version"]).error && "needs bun" }, async () => {
+  execFileSync("bun", ["-e", `import { lock } from "lockstep-client"; await lock("/node/bun");`], { timeout: 60_000 });
+  assert(await free("/node/bun"));
+});
+
 test("blocked event loop", async () => {
   await using own = new Client({ ttlMs: 3000 });
   await own.lock("/node/blocked", (grant) => {

@@ -7,7 +7,7 @@ import { Holding } from "./holding.js";
 import type { Link } from "./link.js";
 import { type Router, Target } from "./router.js";
 import { byBytes } from "./routes.js";
-import type { Session } from "./session.js";
+import { type Session, TIMED_OUT } from "./session.js";
 import { Signal } from "./signal.js";
 
 const RESPONSE_MS = 1000; // how long a healthy cluster may need to respond
@@ -24,8 +24,6 @@ export interface Context {
   session(link: Link): Session;
   mayExplain(): boolean;
 }
-
-export const timedOut = () => new NotAcquiredError("others held the lock until the wait was over", "timed_out");
 
 /** One call of the application, from the request to the release. It may need several server requests. */
 export abstract class Claim {
@@ -78,7 +76,6 @@ export abstract class Claim {
 
   /** Releases the locks, or withdraws the request. It returns false if a lock was removed before it expired. */
   end(): Promise<boolean> {
-    this.holding.onUpdate = undefined;
     this.#ended ??= this.free().then((intact) => intact || !this.validMs());
     this.changed.notify();
     return this.#ended;
@@ -153,7 +150,7 @@ export abstract class Claim {
 
   #deadlineError(): Error {
     // Elections and moves count as waiting, although the server does not count them.
-    if (this.holding.queued && now() - this.#progressAt() < RESPONSE_MS) return timedOut();
+    if (this.holding.queued && now() - this.#progressAt() < RESPONSE_MS) return TIMED_OUT;
     const error = this.#awaited().unavailable();
     return error.reason === "moving" && this.terms.waitMs ? new NotAcquiredError(error.message, error.reason) : error;
   }

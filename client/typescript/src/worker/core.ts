@@ -2,7 +2,7 @@
 
 import { budget } from "../budget.js";
 import { RejectedError } from "../errors.js";
-import { type Granted, type Message, RELEASE_PATIENCE_MS, type Requests, type Settings, type Terms } from "../protocol.js";
+import { type Granted, type Message, RELEASE_PATIENCE_MS, type Settings, type Terms } from "../protocol.js";
 import { SessionClaim } from "./acquire.js";
 import type { Claim, Context } from "./claim.js";
 import { Adoption, LeaseRequest } from "./lease.js";
@@ -15,11 +15,12 @@ import { within } from "./signal.js";
 
 const WITHDRAW_PATIENCE_MS = 500;
 
-/** A handler may return a function, whose result is then computed and sent in the same turn. */
-type Result<T> = Promise<T | (() => T)>;
-type Handlers = { [M in keyof Requests]: (id: number, ...args: Parameters<Requests[M]>) => Result<ReturnType<Requests[M]>> };
+/** The methods that the application's thread calls. The first argument is the request ID, which also names a new claim or watch. */
+export type Method = Exclude<keyof Core, keyof Context | "announce">;
+export type Args<M extends Method> = Parameters<Core[M]> extends [number, ...infer Rest] ? Rest : never;
+export type Result<M extends Method> = Awaited<ReturnType<Core[M]>>;
 
-export class Core implements Handlers, Context {
+export class Core implements Context {
   readonly router: Router;
   readonly lines = new Map<string, Set<Claim>>();
   readonly mayExplain = budget();
@@ -45,11 +46,11 @@ export class Core implements Handlers, Context {
   }
 
   acquire(id: number, terms: Terms, owner: number, outers: number[]) {
-    return this.#hold(id, new SessionClaim(this, terms, owner, () => outers.flatMap((outer) => this.#claims.get(outer) ?? [])));
+    return this.#begin(id, new SessionClaim(this, terms, owner, () => outers.flatMap((outer) => this.#claims.get(outer) ?? [])));
   }
 
   adopt(id: number, secret: string, marginMs: number) {
-    return this.#hold(id, new Adoption(this, secret, marginMs));
+    return this.#begin(id, new Adoption(this, secret, marginMs));
   }
 
   async acquireLease(id: number, terms: Terms, ttlMs: number) {
@@ -59,6 +60,7 @@ export class Core implements Handlers, Context {
     return { path, ...claim.holding.fences.get(path)!, secret: claim.secret };
   }
 
+  /** The application has the secret, so the client must no longer release the lease. */
   async keepLease(_: number, claim: number) {
     this.#claims.delete(claim);
   }
@@ -70,7 +72,7 @@ export class Core implements Handlers, Context {
     if (!claim) return "done";
     const ended = claim.end().finally(() => this.#claims.delete(of));
     const outcome = ended.then((intact) => (intact ? "done" : "broken"));
-    return within<ReturnType<Requests["release"]>>(claim.granted ? RELEASE_PATIENCE_MS : WITHDRAW_PATIENCE_MS, outcome, "late");
+    return within<"done" | "broken" | "late">(claim.granted ? RELEASE_PATIENCE_MS : WITHDRAW_PATIENCE_MS, outcome, "late");
   }
 
   extend(_: number, of: number, holdMs: number) {
@@ -105,6 +107,7 @@ export class Core implements Handlers, Context {
     return this.#watches.get(of)?.next() ?? [];
   }
 
+  /** Ends everything except the claims to keep and their sessions. It sets the flag when it is done. */
   async close(_: number, keep: number[], flag?: Int32Array) {
     const inUse = new Set(keep.map((id) => this.#claims.get(id)?.session));
     for (const id of keep) this.#claims.delete(id);
@@ -116,24 +119,16 @@ export class Core implements Handlers, Context {
     Atomics.notify(flag, 0);
   }
 
-  async #begin(id: number, claim: Claim): Promise<void> {
+  async #begin(id: number, claim: Claim): Promise<Granted> {
     this.#claims.set(id, claim);
-    try {
-      await claim.begin();
-    } catch (error) {
+    await claim.begin().catch((error) => {
       void this.release(id, id);
       throw error;
-    }
-  }
-
-  /** Obtains a grant, and announces every change that follows its description. */
-  async #hold(id: number, claim: Claim): Promise<() => Granted> {
-    await this.#begin(id, claim);
+    });
     const { holding, terms, session } = claim;
-    return () => {
-      holding.onUpdate = () => this.announce({ kind: "grant", id, state: holding.state });
-      return { ...holding.state, fences: holding.fences, mode: terms.mode, marginMs: terms.marginMs, session: session?.number ?? 0 };
-    };
+    const { state, fences } = holding; // not a copy, so the result includes every update until it is sent
+    holding.onUpdate = () => this.announce({ kind: "grant", id, state });
+    return { state, fences, mode: terms.mode, marginMs: terms.marginMs, session: session?.number ?? 0 };
   }
 
   #routed<T>(path: string, request: (link: Link, wantedHere: Wanted, wanted: Wanted) => Promise<T>): Promise<T> {

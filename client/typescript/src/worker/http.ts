@@ -92,16 +92,12 @@ export interface Exchange {
 /** The connections to one node. */
 export class Connections {
   readonly name: Name;
-  readonly #address: { host: string; port: number };
   readonly #headers: Record<string, string>;
   readonly #agent: Agent;
-  readonly #tls: () => SecureContext;
 
-  constructor(address: string, config: Config, tls: () => SecureContext) {
+  constructor(readonly address: string, config: Config, readonly tls: () => SecureContext) {
     const servername = config.serverName || NODE_NAME;
     this.name = new Name(address);
-    this.#address = splitAddress(address);
-    this.#tls = tls;
     this.#headers = { Host: servername, "User-Agent": "lockstep-node" };
     if (config.password) this.#headers.Authorization = `Bearer ${config.password}`;
     this.#agent = new Agent({
@@ -184,11 +180,11 @@ export class Connections {
 
   #request({ method, body, session, signal }: Exchange, media: string): ClientRequest {
     const agent = this.#agent;
-    if (!Object.values(agent.freeSockets).some((free) => free?.some((one) => !one.destroyed))) agent.options.secureContext = this.#tls();
+    if (!Object.values(agent.freeSockets).some((free) => free?.some((one) => !one.destroyed))) agent.options.secureContext = this.tls();
     const headers: Record<string, string> = { ...this.#headers, "Content-Type": `application/${media}` };
     if (session) headers["Lockstep-Session"] = session;
     if (body[TRACEPARENT]) headers.traceparent = body[TRACEPARENT];
-    return request({ ...this.#address, method: "POST", path: `/lockstep.v1.${method}`, headers, agent, signal });
+    return request({ ...splitAddress(this.address), method: "POST", path: `/lockstep.v1.${method}`, headers, agent, signal });
   }
 }
 

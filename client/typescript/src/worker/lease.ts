@@ -2,13 +2,14 @@
 
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { left, now, type Span, span } from "../clock.js";
-import { LockLostError, UnavailableError } from "../errors.js";
+import { left, now, span } from "../clock.js";
+import { LockLostError, type LockstepError, UnavailableError } from "../errors.js";
 import type { Terms } from "../protocol.js";
-import { Claim, type Context, timedOut } from "./claim.js";
+import { Claim, type Context } from "./claim.js";
 import { type Json, TRACEPARENT } from "./http.js";
 import { type Link, reasonOf, type Wanted } from "./link.js";
 import { isMove } from "./router.js";
+import { TIMED_OUT } from "./session.js";
 
 const ENDED = ["lease_ended", "lease_unknown", "not_holder", "revoked"];
 const TICK_MS = 250;
@@ -44,7 +45,7 @@ export class LeaseRequest extends Claim {
 
   protected async obtain(): Promise<void> {
     while (this.wanted() && this.head() !== this) {
-      if (this.head().holding.queued && this.waitLeftMs() <= 0) throw timedOut();
+      if (this.head().holding.queued && this.waitLeftMs() <= 0) throw TIMED_OUT;
       await this.changed.wait(Math.max(this.waitLeftMs(), TICK_MS));
     }
     while (this.wanted()) {
@@ -108,80 +109,72 @@ export class LeaseRequest extends Claim {
 /** Adopts a lease, and extends it until the application releases it. */
 export class Adoption extends Claim {
   readonly #lease: { secret: string; adopter: string; token?: string };
+  readonly #errors = new Map<Link, LockstepError>();
 
   constructor(context: Context, secret: string, marginMs: number) {
     super(context, { paths: ["the lease"], mode: { mode: "MODE_EXCLUSIVE" }, waitMs: Infinity, marginMs }, []);
     this.#lease = { secret, adopter: newSecret() };
   }
 
+  /** A secret does not name its cluster, so this tries all of them. The lease is unknown only if none has it. */
   protected async obtain(): Promise<void> {
-    const response = await this.#find().catch((error) => {
-      throw ENDED.includes(reasonOf(error)) ? new LockLostError(error.message, error.reason) : error;
-    });
-    for (const grant of [response, ...(response.and ?? [])]) this.holding.add(grant);
-    this.#lease.token = response.token;
+    const asked = new Set<Link>();
+    while (this.#isSearching()) {
+      const errors = [...this.#errors.values()];
+      const ended = errors.find((error) => error.reason !== "lease_unknown" && [...ENDED, "adopted"].includes(error.reason));
+      const open = this.context.router.links().filter((link) => !this.#errors.has(link));
+      if (ended || !open[0]) {
+        const error = ended ?? errors.find(({ reason }) => reason !== "lease_unknown") ?? errors[0]!;
+        throw ENDED.includes(error.reason) ? new LockLostError(error.message, error.reason) : error;
+      }
+      this.target.link = open[0]; // a timeout names this cluster
+      for (const link of open.filter((link) => !asked.has(link))) {
+        asked.add(link);
+        void this.#adoptAt(link);
+      }
+      await this.changed.wait(TICK_MS);
+    }
     void this.#renew();
   }
 
   protected async free(): Promise<boolean> {
     const { link } = this.target;
-    return !this.granted || release(link, this.#lease, () => !link.removed); // a failed adoption leaves the lease to others
+    return !this.#lease.token || release(link, this.#lease, () => !link.removed);
   }
 
-  /** A secret does not name its cluster, so this tries all of them. The lease is unknown only if none has it. */
-  async #find(): Promise<Json> {
-    const { router } = this.context;
-    const outcomes = new Map<Link, { response?: Json; lease?: Span; error?: unknown }>();
-    let searching = true;
-    const ask = async (link: Link) => {
-      outcomes.set(link, {});
-      try {
-        outcomes.set(link, await this.#extend("Adopt", link, () => searching && !link.removed));
-      } catch (error) {
-        const mayBeElsewhere = reasonOf(error) === "lease_unknown" && (await link.isFederated());
-        while (mayBeElsewhere && searching && !(await router.fetch(link))) await sleep(TICK_MS); // its table may have further clusters
-        outcomes.set(link, { error });
-      }
-      this.changed.notify();
-    };
+  readonly #isSearching = () => this.wanted() && !this.#lease.token;
+
+  async #adoptAt(link: Link): Promise<void> {
     try {
-      for (; this.wanted(); await this.changed.wait(TICK_MS)) {
-        const [links, errors] = [router.links(), [] as unknown[]];
-        for (const link of links) {
-          if (!outcomes.has(link)) void ask(link);
-          const { response, lease, error } = outcomes.get(link)!;
-          if (error) errors.push(error);
-          else this.target.link = link; // it has the lease, or has not responded
-          if (!response) continue;
-          this.holding.update({ lease });
-          return response;
-        }
-        const telling = errors.filter((error) => reasonOf(error) !== "lease_unknown");
-        const found = telling.some((error) => [...ENDED, "adopted"].includes(reasonOf(error)));
-        if (found || errors.length === links.length) throw telling[0] ?? errors[0];
-      }
-    } finally {
-      searching = false;
+      await this.#extend("Adopt", link, () => this.#isSearching() && !link.removed);
+    } catch (error) {
+      const mayBeElsewhere = reasonOf(error) === "lease_unknown" && (await link.isFederated());
+      while (mayBeElsewhere && this.#isSearching() && !(await this.context.router.fetch(link))) await sleep(TICK_MS);
+      this.#errors.set(link, error as LockstepError);
+      this.changed.notify();
     }
-    throw this.target.unavailable();
   }
 
-  async #extend(method: "Adopt" | "Extend", link: Link, wanted: Wanted): Promise<{ response: Json; lease: Span }> {
+  async #extend(method: "Adopt" | "Extend", link: Link, wanted: Wanted): Promise<void> {
     const sent = span();
     const response = await link.call(`LeaseService/${method}`, { ...this.#lease, ttlMs: Math.round(this.context.settings.ttlMs) }, wanted);
-    return { response, lease: { ...sent, length: response.validForMs ?? 0 } };
+    if (this.#lease.token && link !== this.target.link) return; // another cluster has a lease with the same secret
+    this.target.link = link;
+    this.#lease.token = response.token;
+    for (const grant of [response, ...(response.and ?? [])]) this.holding.add(grant);
+    this.holding.update({ lease: { ...sent, length: response.validForMs ?? 0 } });
+    if (!this.wanted() && !this.granted) await this.free(); // no other process can adopt it now
   }
 
   async #renew(): Promise<void> {
     const { holding } = this;
-    for (let due = span(this.context.settings.ttlMs / 6); this.wanted() && !holding.state.mustStop; await holding.changed.wait(TICK_MS)) {
+    for (let due = span(this.context.settings.ttlMs / 6); this.wanted() && !holding.state.mustStop; await this.changed.wait(TICK_MS)) {
       if (left(due)) continue;
       due = span(due.length);
       holding.update({}); // the machine may have been suspended
-      const extended = this.#extend("Extend", this.target.link, this.wanted).then(({ lease }) => holding.update({ lease }));
-      await extended.catch((error) => {
+      await this.#extend("Extend", this.target.link, this.wanted).catch((error) => {
         if (error.reason === "revoked") holding.revoke(error.message);
-        else if (ENDED.includes(error.reason)) holding.end(error.message, error.reason);
+        else if ([...ENDED, "adopted"].includes(error.reason)) holding.end(error.message, error.reason);
       });
     }
   }

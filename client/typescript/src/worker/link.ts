@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { SecureContext } from "node:tls";
-import { splitAddress } from "../address.js";
+import { parseAddress } from "../address.js";
 import { now } from "../clock.js";
 import { ConfigError, DeniedError, LockstepError, RejectedError, UnavailableError } from "../errors.js";
 import type { Config, Logger } from "../types.js";
@@ -20,7 +20,6 @@ const STATUS_LASTS_MS = 30_000;
 export type Wanted = () => boolean;
 
 class Node extends Connections {
-  address = "";
   failure?: Error;
   probing = false;
   probedAt = -Infinity;
@@ -34,14 +33,6 @@ export const reasonOf = (error: unknown) => (error instanceof LockstepError ? er
 const isDown = (node: Node) => !!node.failure && reasonOf(node.failure) !== "busy";
 
 const isMismatch = (error?: NodeJS.ErrnoException) => error instanceof ConfigError || /CERT|ALERT|SIGNATURE/.test(error?.code ?? "");
-
-function isAddress(text: string): boolean {
-  try {
-    return !!splitAddress(text);
-  } catch {
-    return false;
-  }
-}
 
 /** Hears from the links of a federation. */
 export interface Listener {
@@ -60,7 +51,6 @@ export class Link {
   decidedAt = -Infinity;
   epoch = "";
   readonly breaker = new Breaker(() => this.#isUp());
-  readonly #config: Config;
   readonly #tls: () => SecureContext;
   readonly #moved = new Signal();
   readonly #slots = new Semaphore(CONNECTIONS);
@@ -73,13 +63,12 @@ export class Link {
   #closed = false;
 
   constructor(
-    config: Config,
+    readonly config: Config,
     readonly log: (level: keyof Logger, message: string) => void,
     readonly listener: Listener,
   ) {
     this.cluster = config.cluster;
     this.#endpoints = config.endpoints;
-    this.#config = config;
     this.#tls = certificates(config);
     this.#know(config.endpoints);
   }
@@ -91,11 +80,11 @@ export class Link {
 
   /** Takes what the table of a federation says of the cluster. */
   join(cluster: string, addresses: string[]): void {
-    const { endpoints, onlyEndpoints } = this.#config;
+    const { endpoints, onlyEndpoints } = this.config;
     this.cluster = cluster;
     this.federated = true;
     if (onlyEndpoints) return;
-    this.#endpoints = [...endpoints, ...addresses.filter(isAddress)];
+    this.#endpoints = [...endpoints, ...addresses.filter(parseAddress)];
     this.#know([...this.#nodes.map((node) => node.address), ...this.#endpoints]);
   }
 
@@ -225,7 +214,7 @@ export class Link {
   #diagnosis(): Error {
     const denied = this.#nodes.find((node) => node.failure instanceof DeniedError)?.failure;
     if (denied && !this.#node) return denied;
-    if (!this.#config.endpoints.length) return this.unavailable(); // the addresses come from a table, which may be old
+    if (!this.config.endpoints.length) return this.unavailable(); // the addresses come from a table, which may be old
     if (!this.#nodes.every((node) => isMismatch(node.failure))) return this.unavailable();
     return new ConfigError(`check the endpoints and the certificates: ${this.#failures()}`);
   }
@@ -283,7 +272,7 @@ export class Link {
     const before = this.epoch;
     if (status.quorum) this.epoch = `${status.clusterId}/${status.epoch}`;
     if (this.#node && before && before !== this.epoch) this.#move(node); // watches may be waiting for a position of the old epoch
-    const { onlyEndpoints } = this.#config;
+    const { onlyEndpoints } = this.config;
     if (status.members && !onlyEndpoints) this.#know([...this.#endpoints, ...status.members.map((member: Json) => member.address)]);
     for (const known of this.#nodes) known.name.prefetch();
     const leader = this.#nodes.find((known) => known.address === status.leader?.address);
@@ -295,7 +284,7 @@ export class Link {
   }
 
   #know(addresses: readonly string[]): void {
-    const create = (address: string) => Object.assign(new Node(address, this.#config, this.#tls), { address });
+    const create = (address: string) => new Node(address, this.config, this.#tls);
     this.#nodes = [...new Set(addresses)].map((address) => this.#nodes.find((node) => node.address === address) ?? create(address));
   }
 

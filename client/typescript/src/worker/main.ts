@@ -2,16 +2,16 @@
 
 import { type MessagePort, parentPort } from "node:worker_threads";
 import { LockstepError } from "../errors.js";
-import type { Message, Request, Settings } from "../protocol.js";
-import { Core } from "./core.js";
+import type { Message, Settings } from "../protocol.js";
+import { Core, type Method } from "./core.js";
 
 parentPort!.on("message", ({ settings, port }: { settings: Settings; port: MessagePort }) => {
   const send = (message: Message) => port.postMessage(message);
   const core = new Core(settings, send);
-  port.on("message", async ({ id, method, args }: Request) => {
+  port.on("message", async ({ id, method, args }: { id: number; method: Method; args: unknown[] }) => {
     try {
       const result = await Reflect.apply(core[method], core, [id, ...args]);
-      send({ kind: "result", id, result: typeof result === "function" ? result() : result });
+      send({ kind: "result", id, result });
     } catch (error) {
       if (!(error instanceof LockstepError)) throw error; // a bug ends the thread, and the program hears that its locks are lost
       send({ kind: "error", id, name: error.name, message: error.message, reason: error.reason });

@@ -1,11 +1,12 @@
 // One session: its heartbeats, its numbered requests, and its grants. docs/protocol.md has the rules.
 
 import { randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { HOLD_FACTOR, left, now, type Span, span } from "../clock.js";
-import { ConfigError, DeniedError, LockstepError, RejectedError, UnavailableError } from "../errors.js";
+import { ConfigError, DeadlockError, DeniedError, LockstepError, NotAcquiredError, RejectedError, UnavailableError } from "../errors.js";
 import type { Message, Settings } from "../protocol.js";
 import type { Holding } from "./holding.js";
-import { CONNECTIONS, errorFor, type Json, nanoseconds, ordinal, word } from "./http.js";
+import { CONNECTIONS, type Json, nanoseconds, ordinal, word } from "./http.js";
 import { type Link, reasonOf, RPC_TIMEOUT_MS, type Wanted } from "./link.js";
 import { Semaphore, Signal } from "./signal.js";
 
@@ -16,11 +17,12 @@ const MAX_HEARTBEAT_INTERVAL_MS = 10_000;
 const TICK_MS = 250; // timers do not notice that the machine was suspended
 const IDLE_LASTS_MS = 60_000;
 const GONE = ["session_unknown", "session_expired", "wrong_credential"];
-const WAIT_ENDS: Record<string, [string, string, string]> = {
-  wait_timed_out: ["aborted", "others held the lock until the wait was over", "timed_out"],
-  deadlock: ["aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"],
-  wounded: ["aborted", "an older request needs the lock first: release your locks, then try again", "deadlock"],
-  forbidden: ["permission_denied", "your principal has lost the permission to acquire it", "forbidden"],
+export const TIMED_OUT = new NotAcquiredError("others held the lock until the wait was over", "timed_out");
+const WAIT_ERRORS: Record<string, Error> = {
+  wait_timed_out: TIMED_OUT,
+  deadlock: new DeadlockError("waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"),
+  wounded: new DeadlockError("an older request needs the lock first: release your locks, then try again", "deadlock"),
+  forbidden: new DeniedError("your principal has lost the permission to acquire it", "forbidden"),
 };
 
 const always = () => true;
@@ -41,7 +43,6 @@ export class Session {
   /** The releases and withdrawals in flight, by owner. */
   readonly #freeing = new Map<number, Promise<unknown>>();
   readonly #changed = new Signal();
-  readonly #ended = new Signal();
   readonly #unanswered = new Set<number>();
   readonly #turns = { ordinary: new Semaphore(CONNECTIONS), urgent: new Semaphore(CONNECTIONS) };
   /** By sequence number. */
@@ -184,7 +185,7 @@ export class Session {
         return await this.#numbered("urgent", always, (header) => this.call(method, { ...body, header }, always));
       } catch (error) {
         if (error instanceof RejectedError && !(error instanceof DeniedError)) return null;
-        if (!this.#over) await this.#ended.wait(1000);
+        if (!this.#over) await sleep(1000);
       }
     }
     return {};
@@ -204,7 +205,7 @@ export class Session {
         if (!open()) break;
         if (!(error instanceof ConfigError) && reasonOf(error) !== "unauthenticated") throw error;
         holding.reject(error); // this says nothing about earlier copies
-        await this.#ended.wait(1000);
+        await sleep(1000);
       }
     }
   }
@@ -238,7 +239,6 @@ export class Session {
     this.#unanswered.clear();
     this.#stream.abort();
     this.#changed.notify();
-    this.#ended.notify();
   }
 
   #validate(validity: Span): void {
@@ -270,7 +270,7 @@ export class Session {
       if (!this.#isNeeded()) return this.end();
       const dueIn = interval - (sent.length - left(sent));
       if (dueIn > 0) {
-        await this.#ended.wait(Math.min(dueIn, TICK_MS));
+        await sleep(Math.min(dueIn, TICK_MS));
         continue;
       }
       if (!tries && left(this.validity) <= this.ttlMs / 2) this.#validate(this.validity); // the machine may have been suspended
@@ -354,15 +354,10 @@ export class Session {
     if (holding.fences.size === holding.paths.length) this.#settle(holding);
   }
 
-  #endWait(holding: Holding, outcome: Json): void {
-    const known = WAIT_ENDS[word(outcome.reason)];
-    this.#settle(holding, known && errorFor(...known));
-  }
-
   #applyEvent(event: Json): void {
     const [kind, asking, held] = [word(event.kind), this.#asking.get(Number(event.sequence)), this.#grants.get(event.token)];
     if (kind === "granted" && asking) this.#grant(asking, event);
-    else if (kind === "wait_ended" && asking) this.#endWait(asking, event);
+    else if (kind === "wait_ended" && asking) this.#settle(asking, WAIT_ERRORS[word(event.reason)]);
     else if (kind === "revoking") held?.revoke(why(event));
     else if (kind === "grant_ended") held?.end(why(event), word(event.reason));
     else if (["session_expired", "session_ended", "session_gone"].includes(kind)) this.#expire();
@@ -380,7 +375,7 @@ export class Session {
         const grant = grants.get(String(BigInt(outcome.token) + i));
         if (grant) this.#grant(holding, grant);
       }
-      this.#endWait(holding, outcome);
+      this.#settle(holding, WAIT_ERRORS[word(outcome.reason)]);
     }
     for (const [token, holding] of this.#grants) {
       if (!grants.has(token)) holding.end("it has ended while this client had no connection", "not_holder");

@@ -117,6 +117,7 @@ class Topic {
 class Stream {
   readonly #id = randomUUID();
   readonly #readers = new Set<Reader>();
+  #topics: Topic[] = [];
   #current = { stop: new AbortController(), confirmed: false, outdated: false };
   #running = false;
 
@@ -137,7 +138,7 @@ class Stream {
 
   #reopen(): void {
     this.#current.outdated = true;
-    if (this.#current.confirmed || !this.#readers.size) this.#current.stop.abort();
+    if (this.#current.confirmed || !this.#topics.some(({ readers }) => readers.size)) this.#current.stop.abort();
   }
 
   async #run(): Promise<void> {
@@ -163,23 +164,23 @@ class Stream {
 
   async #read(): Promise<void> {
     const { link } = this;
-    const topics = this.#group();
+    this.#topics = this.#group();
     this.#current = { stop: new AbortController(), confirmed: false, outdated: false };
     const { signal } = this.#current.stop;
-    const body = { watches: topics.map((topic, i) => topic.request(i + 1)), confirmMs: CONFIRM_MS, streamId: this.#id };
+    const body = { watches: this.#topics.map((topic, i) => topic.request(i + 1)), confirmMs: CONFIRM_MS, streamId: this.#id };
     const { epoch } = link;
     for await (const frame of link.stream({ method: "LockService/Watch", body, timeoutMs: REOPEN_AFTER_MS, signal })) {
       if (epoch && epoch !== link.epoch) return;
-      const topic = topics[frame.watch - 1];
+      const topic = this.#topics[frame.watch - 1];
       if (frame.listing) topic?.list(frame.listing);
       if (frame.events) topic?.distribute(frame.events.events ?? [], ordinal(frame.events.through));
       if (frame.ended) topic?.end(frame.ended);
-      if (frame.confirmed) this.#confirm(topics);
+      if (frame.confirmed) this.#confirm();
     }
   }
 
-  #confirm(topics: Topic[]): void {
-    for (const { readers } of topics) for (const reader of readers) reader.report("confirmed");
+  #confirm(): void {
+    for (const { readers } of this.#topics) for (const reader of readers) reader.report("confirmed");
     this.#current.confirmed = true;
     if (this.#current.outdated) this.#reopen();
   }
