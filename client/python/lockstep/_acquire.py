@@ -11,7 +11,7 @@ from ._clock import HOLD_FACTOR, Span, now
 from ._core import Core
 from ._errors import Deadlock, Error, NotAcquired, Rejected, Unavailable, copy_error
 from ._holding import Holding
-from ._host import running_loop
+from ._host import blocking_call, running_loop
 from ._http import Json
 from ._link import Link, Wanted
 from ._loop import Signal
@@ -36,12 +36,12 @@ class _Owner:
 
 
 class SessionClaim(Claim):
-    def __init__(self, core: Core, terms: Terms, outer: Claim | None, *, blocking: bool) -> None:
+    def __init__(self, core: Core, terms: Terms, outer: Claim | None) -> None:
         super().__init__(core, terms, outer)
         self.margin = min(core.ttl, terms.hold or math.inf) / 6 if terms.margin is None else terms.margin
         self._owner: _Owner = outer._owner if isinstance(outer, SessionClaim) else _Owner(self.number + 1, outer)
         self._session: Session | None = None
-        self._event_loop, self._blocking = running_loop(), blocking
+        self._event_loop, self._blocking = running_loop(), bool(blocking_call.get())
         self._report_at = math.inf if terms.campaign else self.began + _FIRST_REPORT
 
     def stack(self) -> list[Claim]:
@@ -88,15 +88,17 @@ class SessionClaim(Claim):
 
     def _push(self) -> None:
         """Makes this claim the innermost one of its owner."""
-        outer = self.outer
-        for child in self._owner.claims:
-            if outer and outer < child and not child.stopped:
+        outer, claims = self.outer, self._owner.claims
+        if isinstance(outer, SessionClaim):
+            if outer not in claims:
+                raise outer.loss() or Rejected(f"the outer grant {outer.terms.paths[0]} was released", "invalid")
+            if child := next((claim for claim in claims[claims.index(outer) + 1 :] if not claim.stopped), None):
                 raise Rejected(
                     f"the outer grant {outer.terms.paths[0]} already has a nested call, for {child.terms.paths[0]}: acquire both in one "
                     "request with lock(a, b), nest this call in the inner grant with within=, or make it independent with detached=True",
                     "second_child",
                 )
-        self._owner.claims.append(self)
+        claims.append(self)
 
     def _reenter(self) -> bool:
         """Shares an enclosing grant of the same lock, or rejects a request that would wait for its caller."""

@@ -14,6 +14,7 @@ from ._config import Config, Finder
 from ._core import Call, Core
 from ._errors import Closed, LockLost, Unavailable
 from ._grant import Grant
+from ._host import blocking
 from ._lease import Lease, LeaseRequest
 from ._link import Link, Wanted
 from ._lock import Lock
@@ -165,13 +166,11 @@ class Client:
         """Returns a limiter that gives all processes together at most `limit` permits in any `window`, of 0.1 seconds to a week."""
         return RateLimiter(self._running, path, limit, window)
 
-    def leader(self, path: str) -> Leader | None:
-        """Returns who leads an election now."""
-        return _reads.leader_of(self.get_value(path))
-
     async def leader_async(self, path: str) -> Leader | None:
-        """Is `leader` for asyncio."""
+        """Returns who leads an election now."""
         return _reads.leader_of(await self.get_value_async(path))
+
+    leader = blocking(leader_async)
 
     def observe(self, path: str) -> Watch[Leader | None]:
         """Yields the leader of an election, or None, at once and after each change."""
@@ -196,47 +195,44 @@ class Client:
 
         return Watch(self, self._running(), check_paths(path)[0], recursive, select)
 
-    def explain(self, path: str) -> LockState:
-        """Returns who holds a lock, and who waits for it."""
-        return self._read(_reads.explain, path).wait()
-
     async def explain_async(self, path: str) -> LockState:
-        """Is `explain` for asyncio."""
-        return await self._read(_reads.explain, path).wait_async()
+        """Returns who holds a lock, and who waits for it."""
+        return await self._read(path, _reads.explain)
 
-    def get_value(self, path: str) -> Value:
-        """Returns the value of a lock."""
-        return self._read(_reads.get_value, path).wait()
+    explain = blocking(explain_async)
 
     async def get_value_async(self, path: str) -> Value:
-        """Is `get_value` for asyncio."""
-        return await self._read(_reads.get_value, path).wait_async()
+        """Returns the value of a lock."""
+        return await self._read(path, _reads.get_value)
 
-    def set_value(self, path: str, value: str | bytes, *, if_version: int | None = None) -> int:
+    get_value = blocking(get_value_async)
+
+    async def set_value_async(self, path: str, value: str | bytes, *, if_version: int | None = None) -> int:
         """Writes up to 4,096 bytes to a lock that nobody holds, and returns their version. An empty value clears it.
 
         It raises NotAcquired if the lock is held, and ValueChanged unless the value has `if_version`, where 0 stands for none.
         After Unavailable, the write may have taken effect.
         """
-        return self._set_value(path, value, if_version).wait()
+        if if_version is not None and type(if_version) is not int:
+            raise TypeError("if_version must be the version of a value, which is an int")
+        core, (path,), data = self._running(), check_paths(path), check_value(value)
+        target, condition = Target(core.router, path), {"ifVersion": if_version}
 
-    async def set_value_async(self, path: str, value: str | bytes, *, if_version: int | None = None) -> int:
-        """Is `set_value` for asyncio."""
-        return await self._set_value(path, value, if_version).wait_async()
+        def write(wanted: Wanted) -> Awaitable[int]:
+            return target.call(lambda link, here: _reads.set_value(core.session(link), path, data, condition, wanted, here), wanted)
 
-    def acquire_lease(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
+        return await Call[int](core, target).start(write).wait()
+
+    set_value = blocking(set_value_async)
+
+    async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
         """Takes exclusive locks for another process, which must `adopt` their secret within `ttl`."""
         with AcquireSpan(Terms(check_paths(path, *more), {}, check_wait(wait), link=check_link(link))) as terms:
             request = LeaseRequest(self._running(), terms, seconds("ttl", ttl, 1, 30 * DAY))
-            request.wait()
+            await request.wait()
             return request.keep()
 
-    async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
-        """Is `acquire_lease` for asyncio."""
-        with AcquireSpan(Terms(check_paths(path, *more), {}, check_wait(wait), link=check_link(link))) as terms:
-            request = LeaseRequest(self._running(), terms, seconds("ttl", ttl, 1, 30 * DAY))
-            await request.wait_async()
-            return request.keep()
+    acquire_lease = blocking(acquire_lease_async)
 
     def adopt(self, secret: str, *, margin: Seconds | None = None, on_lost: OnLost | None = None) -> Lock:
         """Returns a lock that keeps a lease alive, and releases it in the end. Taking it raises LockLost if the lease has ended.
@@ -249,17 +245,13 @@ class Client:
         margin = None if margin is None else seconds("margin", margin, 0, self._ttl / 2)
         return Lock(self._running, Terms(("the lease",), {}, margin=margin, detached=True, on_lost=on_lost, secret=secret))
 
-    def close(self) -> None:
+    async def close_async(self) -> None:
         """Tells all holders to stop, and frees their locks when they have, or after their margins. Other calls raise Closed."""
         self._closed_in = os.getpid()
         if core := self._core:
-            core.closed.wait(core.close())
-
-    async def close_async(self) -> None:
-        """Is `close` for asyncio."""
-        self._closed_in = os.getpid()
-        if core := self._core:
             await core.closed.wait_async(core.close())
+
+    close = blocking(close_async)
 
     def close_on_sigterm(self) -> None:
         """Lets SIGTERM close the client, and only then do what it did before. Only the main thread may call it."""
@@ -295,21 +287,10 @@ class Client:
         if core := getattr(self, "_core", None):
             core.close()
 
-    def _read(self, read: Callable[[Link, str, Wanted], Awaitable[T]], path: str) -> Call[T]:
+    async def _read(self, path: str, request: Callable[[Link, str, Wanted], Awaitable[T]]) -> T:
         core, (path,) = self._running(), check_paths(path)
         target = Target(core.router, path)
-        return Call[T](core, target).start(lambda wanted: target.call(lambda link, here: read(link, path, here), wanted))
-
-    def _set_value(self, path: str, value: str | bytes, if_version: int | None) -> Call[int]:
-        if if_version is not None and type(if_version) is not int:
-            raise TypeError("if_version must be the version of a value, which is an int")
-        core, (path,), data = self._running(), check_paths(path), check_value(value)
-        target, condition = Target(core.router, path), {"ifVersion": if_version}
-
-        def write(wanted: Wanted) -> Awaitable[int]:
-            return target.call(lambda link, here: _reads.set_value(core.session(link), path, data, condition, wanted, here), wanted)
-
-        return Call[int](core, target).start(write)
+        return await Call[T](core, target).start(lambda wanted: target.call(lambda link, here: request(link, path, here), wanted)).wait()
 
     def _running(self) -> Core:
         """Returns the core of this process, and starts one if necessary."""

@@ -10,7 +10,7 @@ import sys
 import threading
 import traceback
 from bisect import insort
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from typing import Any, Generic, TypeVar
 
 from . import _native
@@ -61,7 +61,7 @@ class Call(Generic[T]):
             try:
                 self.result = await work(self.wanted)
             except Error as error:
-                self.error = error
+                self.fail(error)
             self.core.calls.discard(self)
             self.done.set()
 
@@ -93,40 +93,25 @@ class Call(Generic[T]):
     def overdue(self) -> Error:
         return self.target.unavailable()
 
-    def wait(self) -> T:
+    async def wait(self) -> T:
+        """Waits in the application's thread or task. Any exception stops the call."""
+        planned, catch_up_until = min(self.deadline(), now() + _MAX_SLICE), 0.0
         try:
-            for seconds in self._slices():
-                self.done.wait(seconds)
+            while not await self.done.wait_async(planned - now()):
+                at = now()
+                if at - planned > _PAUSE and at - catch_up_until > _MAX_SLICE:
+                    catch_up_until = at + _MAX_SLICE  # the process was paused, including the background thread
+                planned = min(max(self.deadline(), catch_up_until), at + _MAX_SLICE)
+                if planned <= at and not self.done.is_set:
+                    raise self.overdue()
+            if self.error:
+                raise copy_error(self.error)
             return self.result
         except BaseException:
             self.stop()
             raise
         finally:
             self.core.rest_before_fork()
-
-    async def wait_async(self) -> T:
-        try:
-            await self.done.wait_async(0)  # a loop over finished calls must still be cancelable
-            for seconds in self._slices():
-                await self.done.wait_async(seconds)
-            return self.result
-        except BaseException:
-            self.stop()
-            raise
-
-    def _slices(self) -> Iterator[float]:
-        """Yields times to wait until the call has succeeded, and raises if it fails or is overdue."""
-        planned, catch_up_until = now(), 0.0
-        while not self.done.is_set:
-            at = now()
-            if at - planned > _PAUSE and at - catch_up_until > _MAX_SLICE:
-                catch_up_until = at + _MAX_SLICE  # the process was paused, including the background thread
-            planned = min(max(self.deadline(), catch_up_until), at + _MAX_SLICE)
-            if planned <= at and not self.done.is_set:
-                raise self.overdue()
-            yield planned - at
-        if self.error:
-            raise copy_error(self.error)
 
 
 class Queues:

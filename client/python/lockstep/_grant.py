@@ -11,7 +11,7 @@ from ._clock import now
 from ._core import RELEASE_TIMEOUT, Call
 from ._errors import Error, copy_error
 from ._holding import Fence
-from ._host import logger
+from ._host import blocking, logger
 from ._link import Wanted
 from ._terms import DAY, Seconds, check_value, seconds
 
@@ -61,56 +61,44 @@ class Grant:
         """Returns for how many seconds the program may still act, including the margin."""
         return self._claim.remaining()
 
-    def release(self) -> None:
-        """Frees the locks, and then raises LockLost if they were lost. After 2 seconds it leaves the rest to the background."""
-        claim, first = self._claim, not self._released
-        self._released = True
-        claim.stop()
-        if first and not claim.core.loop.is_current():  # the collector can leave a block in the background thread
-            self._warn_unless(claim.ended.wait(RELEASE_TIMEOUT))
-            claim.core.rest_before_fork()
-        self._raise_loss()
-
     def release_async(self) -> Coroutine[Any, Any, None]:
-        """Is `release` for asyncio. The release begins with the call, so no cancellation prevents it."""
+        """Releases the locks, and then raises LockLost if they were lost.
+
+        The release starts with the call, and continues in the background after 2 seconds or a cancellation.
+        """
         claim, first = self._claim, not self._released
         self._released = True
         claim.stop()
 
         async def release_async() -> None:
-            if first:
-                self._warn_unless(await claim.ended.wait_async(RELEASE_TIMEOUT))
-            self._raise_loss()
+            if first and not claim.core.loop.is_current():  # the garbage collector can end a block in the background thread
+                if not await claim.ended.wait_async(RELEASE_TIMEOUT) and not claim.loss() and claim.core.may_warn():
+                    logger.warning("%s stays held until a node responds or its TTL expires", self.path)
+                claim.core.rest_before_fork()
+            if claim.loss():
+                self.check()
 
         return release_async()
 
-    def set_value(self, value: str | bytes, *, until_released: bool | None = None) -> int:
+    release = blocking(release_async)
+
+    async def set_value_async(self, value: str | bytes, *, until_released: bool | None = None) -> int:
         """Writes the value of the first lock, which must be exclusive, and returns its version. It raises LockLost after a loss.
 
         With `until_released`, the value ends with the grant. That is the default if the request had a value, as in an election.
         """
-        return self._set_value(value, until_released).wait()
-
-    async def set_value_async(self, value: str | bytes, *, until_released: bool | None = None) -> int:
-        """Is `set_value` for asyncio."""
-        return await self._set_value(value, until_released).wait_async()
-
-    def extend(self, hold: Seconds) -> None:
-        """Lets a grant with a `hold` last for at least so long from now. Other grants need no extension."""
-        self._extend(hold).wait()
-
-    async def extend_async(self, hold: Seconds) -> None:
-        """Is `extend` for asyncio."""
-        await self._extend(hold).wait_async()
-
-    def _set_value(self, value: str | bytes, until_released: bool | None) -> Call[int]:
         claim, data = self._claim, check_value(value)
         ends = bool(claim.terms.value) if until_released is None else until_released
-        return self._call(lambda wanted: claim.set_value(data, wanted, until_released=ends))
+        return await self._call(lambda wanted: claim.set_value(data, wanted, until_released=ends)).wait()
 
-    def _extend(self, hold: Seconds) -> Call[None]:
+    set_value = blocking(set_value_async)
+
+    async def extend_async(self, hold: Seconds) -> None:
+        """Lets a grant with a `hold` last for at least so long from now. Other grants need no extension."""
         claim, length = self._claim, seconds("hold", hold, 0.1, 30 * DAY)
-        return self._call(lambda wanted: claim.extend(length, wanted))
+        await self._call(lambda wanted: claim.extend(length, wanted)).wait()
+
+    extend = blocking(extend_async)
 
     def _call(self, work: Callable[[Wanted], Awaitable[T]]) -> Call[T]:
         claim = self._claim
@@ -126,14 +114,6 @@ class Grant:
         if not self.remaining():  # within the margin, the program may still record how far it has come
             self.check()
         return Call[T](claim.core, claim.target).start(while_held)
-
-    def _warn_unless(self, released: bool) -> None:
-        if not released and not self._claim.loss() and self._claim.core.may_warn():
-            logger.warning("%s stays taken until a node answers, or until its TTL is over", self.path)
-
-    def _raise_loss(self) -> None:
-        if loss := self._claim.loss():
-            raise copy_error(loss)
 
     def __repr__(self) -> str:
         return f"Grant(path={self.path!r}, token={self.token}, floor={self.floor})"
@@ -163,16 +143,11 @@ class Lost:
 
     __bool__ = is_set
 
-    def wait(self, timeout: float | None = None) -> bool:
-        """Returns True at the loss, and False after `timeout` seconds."""
-        end = math.inf if timeout is None else now() + timeout
-        while not self.is_set() and now() < end:
-            self._claim.lost.wait(min(end - now(), _TICK))
-        return self.is_set()
-
     async def wait_async(self, timeout: float | None = None) -> bool:
-        """Is `wait` for asyncio."""
+        """Returns True at the loss, and False after `timeout` seconds."""
         end = math.inf if timeout is None else now() + timeout
         while not self.is_set() and now() < end:
             await self._claim.lost.wait_async(min(end - now(), _TICK))
         return self.is_set()
+
+    wait = blocking(wait_async)

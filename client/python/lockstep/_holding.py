@@ -21,7 +21,7 @@ class Fence(NamedTuple):
 
 
 class Holding:
-    """Only the background thread changes it. Reentrant claims share one."""
+    """Reentrant claims share one. Other threads may read it, and set `must_stop`."""
 
     def __init__(self, terms: Terms, owner: int = 0, validity: Callable[[], float] = lambda: math.inf) -> None:
         self.terms, self.owner, self.validity = terms, owner, validity

@@ -7,16 +7,25 @@ import os
 import sys
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from functools import partial
-from typing import Any
+from contextvars import ContextVar
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from . import _native
 
+if TYPE_CHECKING:
+    from typing_extensions import ParamSpec
+
+    P = ParamSpec("P")
+
+T = TypeVar("T")
 Function = Callable[[], object]
 
 logger = logging.getLogger("lockstep")
+# The list is emptied after the call, because a finalizer or signal handler may copy the context into a task.
+blocking_call: ContextVar[list[object] | None] = ContextVar("lockstep.blocking", default=None)
 
 
 class Host:
@@ -119,6 +128,27 @@ def running_loop() -> Any:
         return None
 
 
+def blocking(method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
+    """Derives a blocking method from its `_async` version, which may only await latches."""
+
+    @wraps(method)
+    def call(*args: P.args, **kwargs: P.kwargs) -> T:
+        running: list[object] = [method]
+        before = blocking_call.get()
+        try:
+            blocking_call.set(running)
+            method(*args, **kwargs).send(None)
+        except StopIteration as returned:
+            return cast(T, returned.value)
+        finally:
+            running.clear()
+            blocking_call.set(before)
+        raise AssertionError(f"{method} has suspended")
+
+    call.__name__, call.__qualname__ = call.__name__.removesuffix("_async"), call.__qualname__.removesuffix("_async")
+    return call
+
+
 class Latch:
     """Is set once. Any thread may set it or wait for it."""
 
@@ -149,6 +179,8 @@ class Latch:
         return self.is_set
 
     async def wait_async(self, seconds: float) -> bool:
+        if blocking_call.get():
+            return self.wait(seconds)
         import asyncio  # it imports ssl, which gevent wants to patch first
 
         loop, event = asyncio.get_running_loop(), asyncio.Event()

@@ -19,6 +19,7 @@ from ._claim import Claim
 from ._core import Core
 from ._errors import Error, LockLost, NotAcquired, Rejected, copy_error
 from ._grant import Grant
+from ._host import blocking
 from ._lease import Adoption
 from ._terms import Terms
 from ._trace import AcquireSpan
@@ -54,11 +55,6 @@ def _call_site() -> str:
     return f"{frame.f_code.co_filename}:{frame.f_lineno}"
 
 
-def _keep(grants: list[Grant], grant: Grant) -> Grant:
-    grants.append(grant)
-    return grant
-
-
 class Lock:
     """A request for locks, for `with`, `async with`, or as a decorator. Threads and tasks that share it exclude each other.
 
@@ -80,43 +76,33 @@ class Lock:
     def __reduce__(self) -> tuple[Any, ...]:
         return Lock, (self._get_core, self._terms, self._within)
 
-    def acquire(self) -> Grant:
-        """Blocks until it has the locks, which stay held until `release`. It opens no block for nesting."""
-        return _keep(self._mine(), self._acquire(self._terms))
-
-    def try_acquire(self) -> Grant | None:
-        """Returns None at once if others have the locks."""
-        with suppress(NotAcquired):
-            return _keep(self._mine(), self._acquire(self._terms._replace(wait=0)))
-        return None
-
-    def release(self) -> None:
-        """Releases what this thread or task has last acquired through this object. It raises RuntimeError if there is nothing."""
-        self._last().release()
-
-    # These find their caller at once, because wait_for and shield run a coroutine in another task.
+    # These identify their caller before the coroutine starts, since wait_for and shield run it in another task.
 
     def acquire_async(self) -> Coroutine[Any, Any, Grant]:
-        """Is `acquire` for asyncio. A loss does not cancel the task."""
-
-        async def acquire_async(mine: list[Grant], site: str) -> Grant:
-            return _keep(mine, await self._acquire_async(self._terms, site))
-
-        return acquire_async(self._mine(), _call_site())
+        """Waits for the locks, which stay held until released. Later calls do not nest in them implicitly."""
+        return self._acquire_async(self._terms, _call_site(), self._mine())
 
     def try_acquire_async(self) -> Coroutine[Any, Any, Grant | None]:
-        """Is `try_acquire` for asyncio."""
+        """Returns None at once if others hold the locks."""
 
-        async def try_acquire_async(mine: list[Grant], site: str) -> Grant | None:
+        async def try_acquire_async(site: str, mine: list[Grant]) -> Grant | None:
             with suppress(NotAcquired):
-                return _keep(mine, await self._acquire_async(self._terms._replace(wait=0), site))
+                return await self._acquire_async(self._terms._replace(wait=0), site, mine)
             return None
 
-        return try_acquire_async(self._mine(), _call_site())
+        return try_acquire_async(_call_site(), self._mine())
 
     def release_async(self) -> Coroutine[Any, Any, None]:
-        """Is `release` for asyncio."""
-        return self._last().release_async()
+        """Releases what this thread or task last acquired through this object, or raises RuntimeError."""
+        try:
+            # A holder that has lost a detached lock comes before its successor, whose grant it must not release.
+            return self._mine().pop(0 if self._terms.detached else -1).release_async()
+        except IndexError:
+            raise RuntimeError(f"this thread or task does not hold {self!r}: release the grant instead, or use detached=True") from None
+
+    acquire = blocking(acquire_async)
+    try_acquire = blocking(try_acquire_async)
+    release = blocking(release_async)
 
     def _mine(self) -> list[Grant]:
         grants = self._acquired.setdefault(self if self._terms.detached else current_caller(), [])
@@ -125,13 +111,6 @@ class Lock:
                 with suppress(ValueError):  # another thread was quicker
                     grants.remove(grant)
         return grants
-
-    def _last(self) -> Grant:
-        try:
-            # A holder that has lost a detached lock comes before its successor, whose grant it must not release.
-            return self._mine().pop(0 if self._terms.detached else -1)
-        except IndexError:
-            raise RuntimeError(f"this thread or task does not hold {self!r}; to release for another one, use its grant") from None
 
     def _outer(self, core: Core) -> Claim | None:
         """Returns the claim that a new call is nested in."""
@@ -149,42 +128,26 @@ class Lock:
             raise Rejected(f"the outer grant {outer.terms.paths[0]} was released, or belongs to another client", "invalid")
         return outer
 
-    def _new_claim(self, terms: Terms, *, blocking: bool) -> Claim:
-        core = self._get_core()
-        outer = self._outer(core)
-        claim = SessionClaim(core, terms, outer, blocking=blocking) if terms.secret is None else Adoption(core, terms, outer)
-        claim.client = self._get_core
-        return claim
-
-    def _acquire(self, terms: Terms) -> Grant:
+    async def _acquire_async(self, terms: Terms, site: str, keep_in: list[Grant]) -> Grant:
         with AcquireSpan(terms) as traced:
-            claim = self._new_claim(traced, blocking=True)
+            core = self._get_core()
+            outer = self._outer(core)
+            claim = SessionClaim(core, traced, outer) if terms.secret is None else Adoption(core, traced, outer)
+            claim.client = self._get_core
             try:
-                claim.core.submit(claim, claim.run)
-                claim.wait()
-                grant = Grant(claim, _call_site())
-                grant.check()
-                return grant
-            except BaseException as error:
-                claim.stop()
-                if not isinstance(error, Error):
-                    claim.ended.wait(_WITHDRAW_TIMEOUT)
-                raise
-
-    async def _acquire_async(self, terms: Terms, site: str) -> Grant:
-        with AcquireSpan(terms) as traced:
-            claim = self._new_claim(traced, blocking=False)
-            try:
-                claim.core.submit(claim, claim.run)
-                await claim.wait_async()
+                core.submit(claim, claim.run)
+                await claim.wait()
                 grant = Grant(claim, site)
                 grant.check()
+                keep_in.append(grant)
                 return grant
             except BaseException as error:
                 claim.stop()
                 if not isinstance(error, (Error, GeneratorExit)):
                     await claim.ended.wait_async(_WITHDRAW_TIMEOUT)
                 raise
+
+    _acquire = blocking(_acquire_async)
 
     def _open(self, block: Block, grant: Grant) -> None:
         block.grant = grant
@@ -206,12 +169,12 @@ class Lock:
 
     def __enter__(self) -> Grant:
         block = Block(sys._getframe().f_back or sys._getframe())
-        self._open(block, self._acquire(self._terms))
+        self._open(block, self._acquire(self._terms, _call_site(), keep_in=[]))
         return block.grant
 
     async def __aenter__(self) -> Grant:
         block = Block(sys._getframe().f_back or sys._getframe())
-        self._open(block, await self._acquire_async(self._terms, _call_site()))
+        self._open(block, await self._acquire_async(self._terms, _call_site(), keep_in=[]))
         block.cancel_at_loss()
         return block.grant
 

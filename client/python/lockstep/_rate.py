@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 
 from ._clock import now
 from ._core import Core
 from ._errors import NotAcquired, Rejected
+from ._host import blocking
 from ._lease import LeaseRequest
 from ._terms import DAY, Seconds, Terms, check_paths, check_wait, seconds
 
@@ -42,32 +43,8 @@ class RateLimiter:
         self._limit = _count("limit", limit, _MAX_LIMIT)
         self._window = seconds("window", window, 0.1, 7 * DAY)
 
-    def wait(self, permits: int = 1, *, wait: Seconds | None = None) -> None:
-        """Waits in the lock's queue for the permits. It raises NotAcquired after `wait`."""
-        with self._request(permits, wait) as request:
-            request.wait()
-
     async def wait_async(self, permits: int = 1, *, wait: Seconds | None = None) -> None:
-        """Is `wait` for asyncio."""
-        with self._request(permits, wait) as request:
-            await request.wait_async()
-
-    def allow(self, permits: int = 1) -> bool:
-        """Takes the permits if they are free and nobody waits, and returns whether it has."""
-        with suppress(NotAcquired):
-            self.wait(permits, wait=0)
-            return True
-        return False
-
-    async def allow_async(self, permits: int = 1) -> bool:
-        """Is `allow` for asyncio."""
-        with suppress(NotAcquired):
-            await self.wait_async(permits, wait=0)
-            return True
-        return False
-
-    @contextmanager
-    def _request(self, permits: int, wait: Seconds | None) -> Iterator[LeaseRequest]:
+        """Waits in the lock's queue for the permits. It raises NotAcquired after `wait`."""
         # The service compares the totals of a lock, but not the TTLs of its leases. So the total of a second lock carries the window.
         locks = [
             {"path": self._path, "permits": _count("permits", permits, self._limit), "of": self._limit},
@@ -75,13 +52,24 @@ class RateLimiter:
         ]
         request = _PermitRequest(self._get_core(), Terms((self._path,), {}, check_wait(wait)), self._window, locks)
         try:
-            yield request
+            await request.wait()
         except Rejected as error:
             if error.reason != "permits":
                 raise
             problem = f"{self._path}: the path is in use with another rate than {self._limit} in {self._window:g} seconds"
             raise Rejected(f"{problem}: give all its users one rate, or give the new rate a new path", error.reason) from None
         request.keep()
+
+    wait = blocking(wait_async)
+
+    async def allow_async(self, permits: int = 1) -> bool:
+        """Takes the permits if they are free and nobody waits, and returns whether it has."""
+        with suppress(NotAcquired):
+            await self.wait_async(permits, wait=0)
+            return True
+        return False
+
+    allow = blocking(allow_async)
 
 
 def _count(name: str, value: int, most: int) -> int:

@@ -138,8 +138,10 @@ class Target:
         self._pauses = 0
 
     def choose(self) -> Link:
-        self.link = self._router.link_for(self._path)
-        return self.link
+        link = self._router.link_for(self._path)
+        link.progress_at = max(link.progress_at, self.link.progress_at)  # time at the old cluster is no outage of the new one
+        self.link = link
+        return link
 
     def is_outdated(self) -> bool:
         return self._router.link_for(self._path) is not self.link

@@ -9,6 +9,7 @@ from typing import Generic, TypeVar
 
 from ._core import Call, Core
 from ._errors import Closed, Unavailable
+from ._host import blocking
 from ._link import Link
 from ._loop import Signal
 from ._router import MOVES, Target, pause
@@ -154,27 +155,21 @@ class Watch(Generic[T]):
     __iter__ = __aiter__ = __enter__
 
     def __next__(self) -> T:
-        while not self._merge.closed:
-            self._next().wait()
-            for item in self._take():
-                return item
-        raise StopIteration
+        try:
+            return blocking(self.__anext__)()
+        except StopAsyncIteration:
+            raise StopIteration from None
 
     async def __anext__(self) -> T:
+        events = self._merge.events
         while not self._merge.closed:
-            await self._next().wait_async()
-            for item in self._take():
+            if self._core.inherited():
+                raise Closed("the watch belongs to the parent process: start a new one", "forked")
+            if self._core.closing:
+                raise Closed("the client is closed", "closed")
+            if self._pending.done.is_set and not self._pending.error and not events:
+                self._pending = _Next(self._core, self._target, self._merge)
+            await self._pending.wait()
+            for item in self._select(events.popleft()) if events else ():
                 return item
         raise StopAsyncIteration
-
-    def _next(self) -> Call[None]:
-        if self._core.inherited():
-            raise Closed("the watch belongs to the parent process: begin a new one", "forked")
-        if self._core.closing:
-            raise Closed("the client is closed", "closed")
-        if self._pending.done.is_set and not self._pending.error and not self._merge.events:
-            self._pending = _Next(self._core, self._target, self._merge)
-        return self._pending
-
-    def _take(self) -> Iterable[T]:
-        return self._select(self._merge.events.popleft()) if self._merge.events else ()
