@@ -186,7 +186,7 @@ export class Api {
   }
 
   /** watch yields the frames of a watch until it ends, or until the signal aborts it. */
-  async *watch(request: v1.StartWatchJson, signal: AbortSignal): AsyncGenerator<v1.WatchFrameJson> {
+  async *watch(request: v1.WatchSetJson, signal: AbortSignal): AsyncGenerator<v1.WatchFrameJson> {
     const body = concat(new Uint8Array(envelopeBytes), new TextEncoder().encode(JSON.stringify(request)));
     new DataView(body.buffer).setUint32(1, body.length - envelopeBytes);
     const response = await this.post("LockService/Watch", body, { "Content-Type": "application/connect+json" }, signal);

@@ -54,7 +54,7 @@ export class Feed {
     const turnEnds = performance.now() + pulse / 2;
     let timer = watchdog();
     try {
-      for await (const frame of this.api.watch({ prefix: this.prefix, after: this.after, confirmMs: pulse }, stop.signal)) {
+      for await (const frame of this.api.watch({ watches: [{ prefix: this.prefix, after: this.after }], confirmMs: pulse }, stop.signal)) {
         clearTimeout(timer);
         timer = watchdog();
         this.apply(frame);
