@@ -65,6 +65,7 @@ export const rejections = {
   permits: rules, 'namespace-in-use': rules, 'namespace-rules': rules,
   forbidden: permissions, lockout: permissions, quota: permissions,
   'lease-unknown': leases, 'lease-ended': leases, 'timed-out': leases, 'secret-reused': leases,
+  adopted: 'adoption is not modeled',
   moved: routes, moving: routes, 'cross-shard': routes, spread: routes, routes,
 };
 

@@ -33,7 +33,8 @@ type Lease struct {
 	Repeats bool
 }
 
-// Inherit takes the secret that another worker has passed on, extends the lease, acts under it for Keep, and releases it.
+// Inherit takes the secret that another worker has passed on, adopts the lease, acts under it for Keep, and releases it.
+// It also tries a second adoption, as if the job had been delivered twice. A lease without a TTL is only extended.
 type Inherit struct {
 	Keep time.Duration
 	HTTP bool

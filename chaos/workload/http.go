@@ -120,6 +120,8 @@ func clientError(err error) error {
 	switch code := connect.CodeOf(err); {
 	case reason == "":
 		return err
+	case reason == "adopted":
+		rejection.Err, rejection.Reason = client.ErrHeld, client.ReasonAdopted
 	case reason == "revoked":
 		rejection.Err, rejection.Reason = client.ErrHeld, client.ReasonRevoked
 	case reason == "deadlock", reason == "died":

@@ -24,11 +24,14 @@ type httpLease struct {
 	use    leaseUse
 	grants []client.GrantInfo
 	span   validity.Span
+	// adopter is empty unless this handle adopts the lease. adopterID is what the log has instead.
+	adopter   string
+	adopterID uint64
 	// waited and validFor are the times in the last response.
 	waited, validFor time.Duration
 }
 
-// leased is the response to Acquire and Extend.
+// leased is the response to Acquire, Adopt and Extend.
 type leased interface {
 	GetLease() uint64
 	GetValidForMs() uint32
@@ -83,13 +86,26 @@ func (l *httpLease) acquire(ctx context.Context) error {
 	return nil
 }
 
+func (l *httpLease) adopt(ctx context.Context) error {
+	l.adopter = fmt.Sprint("the adopter of call ", l.deps.NextOp())
+	sum := sha256.Sum256([]byte(l.adopter))
+	l.adopterID = binary.BigEndian.Uint64(sum[:])
+	command := history.Command{Kind: history.CommandExtendLease, Adopter: l.adopterID}
+	request := &lockstepv1.LeaseServiceAdoptRequest{Secret: l.use.Secret, Adopter: l.adopter}
+	response, sent, err := askLease[lockstepv1.LeaseServiceAdoptResponse](ctx, l, "Adopt", "" /* key */, request, command)
+	if err == nil {
+		l.learn(response, sent, response.ValidForMs)
+	}
+	return err
+}
+
 func (l *httpLease) Extend(ctx context.Context, ttl time.Duration) error {
-	command, key := history.Command{Kind: history.CommandExtendLease, Hold: ttl, Token: l.token()}, ""
+	command, key := history.Command{Kind: history.CommandExtendLease, Hold: ttl, Token: l.token(), Adopter: l.adopterID}, ""
 	if l.use.key != "" {
 		key = fmt.Sprint("the key of extension ", l.deps.NextOp())
 		_, _, command.Nonce = l.derive(key)
 	}
-	request := &lockstepv1.LeaseServiceExtendRequest{Secret: l.use.Secret, Token: command.Token, TtlMs: ttlMs(ttl)}
+	request := &lockstepv1.LeaseServiceExtendRequest{Secret: l.use.Secret, Token: command.Token, TtlMs: ttlMs(ttl), Adopter: l.adopter}
 	answer, sent, err := askLease[lockstepv1.LeaseServiceExtendResponse](ctx, l, "Extend", key, request, command)
 	if err == nil {
 		l.learn(answer, sent, answer.ValidForMs)
@@ -99,11 +115,11 @@ func (l *httpLease) Extend(ctx context.Context, ttl time.Duration) error {
 
 func (l *httpLease) Release(ctx context.Context) error {
 	l.span = validity.Span{}
-	command := history.Command{Kind: history.CommandReleaseLease}
+	command := history.Command{Kind: history.CommandReleaseLease, Adopter: l.adopterID}
 	if len(l.grants) == 1 && l.draw(2) == 0 {
 		command.Path, command.Token = l.use.Call.Path, l.token()
 	}
-	request := &lockstepv1.LeaseServiceReleaseRequest{Secret: l.use.Secret, Path: command.Path, Token: command.Token}
+	request := &lockstepv1.LeaseServiceReleaseRequest{Secret: l.use.Secret, Path: command.Path, Token: command.Token, Adopter: l.adopter}
 	_, _, err := askLease[lockstepv1.LeaseServiceReleaseResponse](ctx, l, "Release", "" /* key */, request, command)
 	return err
 }

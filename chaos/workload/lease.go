@@ -123,11 +123,11 @@ func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 	} else if a.NoSecret && a.HTTP && w.http != nil {
 		t.Secret, t.Call.SecretHash = "", ""
 	}
-	return w.adopt(t, a.HTTP)
+	return w.reopen(t, a.HTTP)
 }
 
-// adopt gives this worker a new handle on a lease.
-func (w *worker) adopt(t leaseUse, http bool) leaseUse {
+// reopen gives this worker a new handle on a lease.
+func (w *worker) reopen(t leaseUse, http bool) leaseUse {
 	t.Call.Worker, t.Call.HTTP = w.name, (http || t.key != "") && w.http != nil
 	t.handle = w.handleOn(t)
 	return t
@@ -140,8 +140,12 @@ func (w *worker) inherit(ctx context.Context, a *plan.Inherit) bool {
 		return false
 	}
 	w.deps.Board.Publish(mailbox(w.name), clienthooks.Credential{}) // a later step could not know whether a release is on its way
-	t = w.adopt(t, a.HTTP)
-	w.extendLease(ctx, t, 0)
+	t = w.reopen(t, a.HTTP)
+	if duplicate := t; t.Call.Hold == 0 { // a lease without a TTL cannot be adopted
+		w.extendLease(ctx, t, 0)
+	} else if w.adoptLease(ctx, &t) {
+		w.adoptLease(ctx, &duplicate) // the reference model expects a rejection
+	}
 	w.holdLease(ctx, t, a.Keep, 0)
 	w.releaseLease(ctx, t)
 	w.old = t
@@ -154,12 +158,12 @@ func (w *worker) reuse(ctx context.Context, a *plan.Reuse) bool {
 		return false
 	}
 	w.writeUnder(ctx, w.old)
-	w.old = w.adopt(w.old, a.HTTP) // the old handle would not notice a release
+	w.old = w.reopen(w.old, a.HTTP) // the old handle would not notice a release
 	if t := w.old; a.Acquire {
 		w.acquireLease(ctx, &t, leaseTimeout)
 	}
 	if a.Extend {
-		w.extendLease(ctx, w.adopt(w.old, a.HTTP), 0)
+		w.extendLease(ctx, w.reopen(w.old, a.HTTP), 0)
 	}
 	if a.Release {
 		w.releaseLease(ctx, w.old)
@@ -183,6 +187,21 @@ func (w *worker) acquireLease(ctx context.Context, t *leaseUse, timeout time.Dur
 	if over, is := l.(*httpLease); is && t.Secret == "" {
 		t.Secret, t.Call.SecretHash = over.use.Secret, over.use.Call.SecretHash
 	}
+	w.returned(op, t.told())
+	return true
+}
+
+// adoptLease replaces the handle with an adopter's handle. The history records an adoption as an extension.
+func (w *worker) adoptLease(ctx context.Context, t *leaseUse) bool {
+	ctx, cancel := w.withPatience(ctx, leaseTimeout)
+	defer cancel()
+	op := w.call(t.about(history.OpExtendLease))
+	l, err := w.requestAdoption(ctx, *t)
+	if err != nil {
+		w.failed(op, history.OpExtendLease, err)
+		return false
+	}
+	t.handle = l
 	w.returned(op, t.told())
 	return true
 }

@@ -26,6 +26,15 @@ func (p *process) handleOn(t leaseUse) Lease {
 	return p.client.Lease(t.Secret)
 }
 
+// requestAdoption makes the call that adopts a lease. Its errors are those of package client.
+func (p *process) requestAdoption(ctx context.Context, t leaseUse) (Lease, error) {
+	if t.Call.HTTP {
+		l := &httpLease{httpClient: p.http, use: t}
+		return l, l.adopt(ctx)
+	}
+	return p.client.AdoptLease(ctx, t.Secret, 0)
+}
+
 // requestLease makes the call that acquires a lease. Its errors are those of package client.
 func (p *process) requestLease(ctx context.Context, t leaseUse) (Lease, error) {
 	c := t.Call

@@ -24,9 +24,9 @@ func TestALeaseChangesHandsAndItsSecretIsReused(t *testing.T) {
 		w.pass(15 * time.Second)
 		w.finish()
 		w.whole()
-		for _, op := range []history.Operation{history.OpAcquireLease, history.OpExtendLease} {
-			assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRejected: 1}, w.outcomes(op), "%v", op)
-		}
+		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRejected: 1}, w.outcomes(history.OpAcquireLease))
+		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRejected: 2}, w.outcomes(history.OpExtendLease),
+			"the second adoption and the late extension are rejected")
 		late := 0
 		for _, act := range of[history.Act](w) {
 			if !act.Accepted {

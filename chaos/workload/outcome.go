@@ -18,6 +18,7 @@ var sentinels = []struct {
 	{client.ReasonNotExclusive, "ErrNotExclusive"},
 	{client.ReasonConversion, "ErrConversion"},
 	{client.ReasonUpgradeConflict, "ErrUpgradeConflict"},
+	{client.ReasonAdopted, "ErrAdopted"},
 	{client.ReasonRevoked, "ErrRevoked"},
 	{client.ReasonAlreadyWaiting, "ErrAlreadyWaiting"},
 	{client.ReasonDeadlock, "ErrDeadlock"},

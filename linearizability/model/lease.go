@@ -17,6 +17,8 @@ type lease struct {
 	claimBy time.Duration
 	// longest is the longest hold that the lease has had besides its current TTL.
 	longest time.Duration
+	// adopter is the only caller that may extend or release the lease, or 0.
+	adopter uint64
 	// lost is why the lease lost its wait or its first grant, or 0.
 	lost history.EndReason
 }
@@ -70,7 +72,7 @@ func (s *Service) acquireLease(c *history.Command) history.Result {
 	case x.lease.asked != asked:
 		return s.reject(history.ReasonSecretReused)
 	case x.lease.claimBy == 0:
-		return cmp.Or(s.unreliable(x), s.leased(x))
+		return cmp.Or(s.checkAdopter(x, c), s.unreliable(x), s.leased(x))
 	case len(x.grants) > 0:
 		r = cmp.Or(s.unreliable(x), s.checkLeaseValue(c))
 	}

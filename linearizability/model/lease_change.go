@@ -13,12 +13,16 @@ func (s *Service) extendLease(c *history.Command) history.Result {
 	if x == nil {
 		return s.noLease(c.SecretHash)
 	}
-	if r := cmp.Or(s.forbidsLease(c.Principal, x), s.unreliable(x)); r.Reason != 0 {
+	if r := cmp.Or(s.forbidsLease(c.Principal, x), s.checkAdopter(x, c), s.unreliable(x)); r.Reason != 0 {
 		return r
 	}
 	if x.lease.claimBy != 0 || !x.fulfills(c) {
 		return s.reject(history.ReasonNotHolder)
 	}
+	if c.Adopter != 0 && x.ttl == 0 {
+		return s.reject(history.ReasonInvalid)
+	}
+	x.lease.adopter = c.Adopter
 	if c.Nonce != 0 {
 		if s.receiptOf(hashOfExtension(c)) != nil {
 			return s.leased(x)
@@ -50,6 +54,8 @@ func (s *Service) releaseLease(c *history.Command) history.Result {
 		return s.noLease(c.SecretHash)
 	case c.Principal != x.principal && s.forbidsLease(c.Principal, x).Reason != 0:
 		return s.forbidsLease(c.Principal, x)
+	case s.checkAdopter(x, c).Reason != 0:
+		return s.checkAdopter(x, c)
 	case s.overdue(x):
 		return s.unreliable(x)
 	case !x.fulfills(c):
@@ -58,6 +64,14 @@ func (s *Service) releaseLease(c *history.Command) history.Result {
 	s.empty(x, history.EndCancelled, history.EndReleased)
 	s.endLease(x, released)
 	return s.done()
+}
+
+// checkAdopter rejects a command on a lease that another caller has adopted. Otherwise the result is zero.
+func (s *Service) checkAdopter(x *session, c *history.Command) history.Result {
+	if x.lease.adopter == 0 || x.lease.adopter == c.Adopter {
+		return history.Result{}
+	}
+	return s.reject(history.ReasonAdopted)
 }
 
 // noLease rejects a secret that no lease has.

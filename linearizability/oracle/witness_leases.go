@@ -19,6 +19,7 @@ var leaseCommands = map[history.Operation]history.CommandKind{
 // answer to that confirms its ErrTimeout.
 var leaseRejections = map[string][]history.Reason{
 	"ErrHeld":         {history.ReasonHeld},
+	"ErrAdopted":      {history.ReasonAdopted},
 	"ErrRevoked":      {history.ReasonRevoked},
 	"ErrValueChanged": {history.ReasonVersion},
 	"ErrNotHeld":      {history.ReasonLeaseEnded, history.ReasonLeaseUnknown, history.ReasonNotHolder},

@@ -16,8 +16,10 @@ func (w *witness) shows(r *read) {
 		rows, more := w.locksOf(r)
 		compareRows(w, r, r.view.Locks, rows, more, sameLock)
 	case history.CommandGetLock:
-		// The lock is not filtered by permission: a node must reject the read instead of hiding the lock.
-		rows, _ := w.model.Locks(c.Path, "", 1)
+		if !filtered.Reads(c.Path) {
+			w.broke([]uint64{r.line.Seq}, "%s: %s succeeds at %v without the read permission", r.client, r.command, r.view.Position)
+		}
+		rows, _ := filtered.Locks(c.Path, "", 1)
 		rows = slices.DeleteFunc(rows, func(l history.Lock) bool { return l.Path != c.Path })
 		compareRows(w, r, r.view.Locks, rows, false /* more */, sameLock)
 	case history.CommandListSessions:

@@ -36,13 +36,14 @@ func (w *world) lease(p *person) engine.Command {
 		w.spoil(&c.AcquireLease)
 		path = c.Path
 	}
+	adopter := pick[uint64](w, 0, 0, 0, 0, 1, 2)
 	switch n := w.rng.IntN(10); {
 	case n < 2:
-		return &engine.ReleaseLease{SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Token: token}
+		return &engine.ReleaseLease{SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Token: token, Adopter: adopter}
 	case n < 3 || n < 8 && c.token != 0:
 		return &engine.ExtendLease{
 			SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Token: token,
-			Hold: pick(w, 0, c.Hold, time.Millisecond, 8*time.Second), Nonce: w.rng.Uint64N(3),
+			Hold: pick(w, 0, c.Hold, time.Millisecond, 8*time.Second), Nonce: w.rng.Uint64N(3), Adopter: adopter,
 		}
 	case n < 5:
 		c.Label, c.Wait = "again", w.wait()
@@ -110,10 +111,10 @@ func TestProp_ModelKnowsTheSameLeases(t *testing.T) {
 	for prefix, all := range map[string][]string{
 		"acquire-lease ": {
 			"leased", "held", "invalid", "cancelled", "timed-out", "lease-ended", "secret-reused", "version", "revoked", "died", "permits",
-			"forbidden", "quota", "resource-exhausted",
+			"forbidden", "quota", "resource-exhausted", "adopted",
 		},
-		"extend-lease ":    {"leased", "invalid", "lease-unknown", "lease-ended", "not-holder", "revoked", "forbidden"},
-		"release-lease ":   {"done", "invalid", "lease-unknown", "lease-ended", "not-holder", "forbidden", "resource-exhausted"},
+		"extend-lease ":    {"leased", "invalid", "lease-unknown", "lease-ended", "not-holder", "revoked", "forbidden", "adopted"},
+		"release-lease ":   {"done", "invalid", "lease-unknown", "lease-ended", "not-holder", "forbidden", "resource-exhausted", "adopted"},
 		"lease ended for ": {"released", "hold-expired", "abandoned", "broken", "wounded", "forbidden"},
 		"limit ":           {"waiting leases of one principal"},
 		"":                 {"wait-ended for abandoned", "grant-ended for abandoned", "epoch"},
