@@ -54,7 +54,7 @@ func everyCommand() []Command {
 			Wait: WaitForever, Priority: 7, Hold: time.Minute, Delay: 1, Data: "v", Checked: true, Version: 9,
 		},
 		&AcquireLease{SecretHash: [32]byte{5}, Path: "/p", Mode: mode.Permit, Permits: 2, Of: 3},
-		&ExtendLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3, Hold: time.Minute, Nonce: 1 << 63},
+		&ExtendLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3, Hold: time.Minute, Nonce: 1 << 63, Adopter: 7},
 		&ReleaseLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3},
 		&RaiseClusterVersion{Term: 3, Version: 1},
 		&SetACL{Request: r, List: authz.List{Quotas: []authz.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
@@ -104,7 +104,7 @@ func TestBatchFormatIsPinned(t *testing.T) {
 			Request: Request{Session: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
 		},
 	}})
-	assert.Equal(t, "\x05\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
+	assert.Equal(t, "\x06\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
 }
 
 func TestCommandFormatsArePinned(t *testing.T) {
@@ -132,8 +132,8 @@ func TestCommandFormatsArePinned(t *testing.T) {
 		"15808080808020ac02c801808080802081010001026f2a012f1001012a0001020304f40300020170008080808020017102316600808080808080800201",
 		"1804000000000000000000000000000000000000000000000000000000000000000170016c0168016b022f6205000001022f61030000010780e0ba84bf030201760109",
 		"18050000000000000000000000000000000000000000000000000000000000000000000000022f700602030000000000000000",
-		"1905000000000000000000000000000000000000000000000000000000000000000170022f700380e0ba84bf0380808080808080808001",
-		"1a05000000000000000000000000000000000000000000000000000000000000000170022f7003",
+		"1905000000000000000000000000000000000000000000000000000000000000000170022f700380e0ba84bf038080808080808080800107",
+		"1a05000000000000000000000000000000000000000000000000000000000000000170022f700300",
 		"160301",
 		"15808080808020ac02c80180808080208101000001012a0000000000f403ac02000000",
 		"17808080808020ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
@@ -165,18 +165,18 @@ func TestDecodeBatchRejectsDamage(t *testing.T) {
 		want error
 	}{
 		{"nothing", "", ErrCorrupt},
-		{"newer version", "\x06\x00\x00", ErrVersion},
+		{"newer version", "\x07\x00\x00", ErrVersion},
 		{"obsolete version", "\x04\x00\x01\x02\x01", ErrObsolete},
-		{"newer command", "\x05\x00\x01\x63\x00", ErrVersion},
-		{"bytes after the end", "\x05\x00\x00\x00", ErrCorrupt},
-		{"long form of a number", "\x05\x80\x00\x00", ErrCorrupt},
-		{"overflowing number", "\x05" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
-		{"time beyond the end of time", "\x05\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
-		{"more commands than bytes", "\x05\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
-		{"text longer than the bytes", "\x05\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
-		{"hash cut short", "\x05\x00\x01\x03\x01\x02", ErrCorrupt},
-		{"too many commands", "\x05\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
-		{"event number of more than 32 bits", "\x05\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
+		{"newer command", "\x06\x00\x01\x63\x00", ErrVersion},
+		{"bytes after the end", "\x06\x00\x00\x00", ErrCorrupt},
+		{"long form of a number", "\x06\x80\x00\x00", ErrCorrupt},
+		{"overflowing number", "\x06" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
+		{"time beyond the end of time", "\x06\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
+		{"more commands than bytes", "\x06\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
+		{"text longer than the bytes", "\x06\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
+		{"hash cut short", "\x06\x00\x01\x03\x01\x02", ErrCorrupt},
+		{"too many commands", "\x06\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
+		{"event number of more than 32 bits", "\x06\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := DecodeBatch([]byte(c.data))

@@ -166,6 +166,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		}},
 		{"LeasesWellFormed", "an empty lease", func(e *Engine) { e.empty(leased(e, 0), EndCancelled, EndReleased) }},
 		{"LeasesWellFormed", "a wait that is never abandoned", func(e *Engine) { e.setClaim(leased(e, 1), 0) }},
+		{"LeasesWellFormed", "an adopted wait", func(e *Engine) { leased(e, 1).adopter = 1 }},
 		{"LeasesWellFormed", "a claim without deadline", func(e *Engine) { leased(e, 3).lease.claimBy++ }},
 		{"LeasesWellFormed", "a wait for another lock", func(e *Engine) { leased(e, 1).lease.path = "/x" }},
 		{"LeasesWellFormed", "a loss that was not noted", func(e *Engine) { leased(e, 0).lease.path = "/x" }},

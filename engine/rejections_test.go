@@ -149,6 +149,8 @@ var rejections = []struct {
 	{"to extend or release a lease, naming a grant that it does not have", "lease k /x; release-lease k token=2", nil, ReasonNotHolder},
 	{"to extend a lease that is being revoked", "lease k /x; revoke a /x token=1; extend-lease k", nil, ReasonRevoked},
 	{"to extend a lease without the permission to its locks", "lease k /x; acl a a:/:admin; extend-lease k", nil, ReasonForbidden},
+	{"to use a lease that another caller has adopted", "lease k /x hold=1s; extend-lease k adopter=1; release-lease k", nil, ReasonAdopted},
+	{"to adopt a lease without a TTL", "lease k /x; extend-lease k adopter=1", nil, ReasonInvalid},
 	{"a lease whose wait has timed out", "acquire a /x; lease k /x wait=1s; at 1s; lease k /x", nil, ReasonTimedOut},
 	{"a lease with the secret of another one", "lease k /x; lease k /y", nil, ReasonSecretReused},
 	{"a lease with a secret that was just rejected", "acquire a /x; rejected lease k /x; end a; lease k /x", nil, ReasonHeld},

@@ -48,9 +48,10 @@ func (s *scenario) lease(w words) Command {
 	case "extend-lease":
 		return &ExtendLease{
 			SecretHash: hash, Principal: principal, Path: path, Token: token, Hold: w.duration("hold", 0), Nonce: w.number("nonce", 0),
+			Adopter: w.number("adopter", 0),
 		}
 	case "release-lease":
-		return &ReleaseLease{SecretHash: hash, Principal: principal, Path: path, Token: token}
+		return &ReleaseLease{SecretHash: hash, Principal: principal, Path: path, Token: token, Adopter: w.number("adopter", 0)}
 	}
 	a := s.acquire(w).(*Acquire)
 	return &AcquireLease{

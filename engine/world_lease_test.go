@@ -27,11 +27,14 @@ func (w *world) leaseOne(t *rapid.T) Command {
 		c.Principal = "q"
 	}
 	path := oneOf(t, []string{"", c.Path, c.Path, "/d"}, "condition")
+	adopter := oneOf(t, []uint64{0, 0, 1, 2}, "adopter")
 	switch pick(t, 4, "what") {
 	case 0:
-		return &ExtendLease{SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Hold: w.span(t), Nonce: uint64(pick(t, 3, "nonce"))}
+		return &ExtendLease{
+			SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Hold: w.span(t), Nonce: uint64(pick(t, 3, "nonce")), Adopter: adopter,
+		}
 	case 1:
-		return &ReleaseLease{SecretHash: c.SecretHash, Principal: c.Principal, Path: path}
+		return &ReleaseLease{SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Adopter: adopter}
 	default:
 		return &c
 	}
