@@ -99,7 +99,7 @@ func TestCurlIsThePrincipalOfItsPassword(t *testing.T) {
 	responses(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --from 10.0.0.0/8")), "401.*may not be used from 127")
 
 	run(0, "acl quota ci --locks 3")
-	const start = `{"prefix": "/ci", "withListing": true}`
+	const start = `{"watches": [{"prefix": "/ci", "withListing": true}]}`
 	envelope := filepath.Join(t.TempDir(), "watch")
 	require.NoError(t, os.WriteFile(envelope, append([]byte{0, 0, 0, 0, byte(len(start))}, start...), 0o600))
 	watching := send("LockService/Watch", "--user", "ci:"+text, "-H", "Content-Type: application/connect+json", "--data-binary", "@"+envelope)

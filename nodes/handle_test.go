@@ -143,11 +143,14 @@ func TestWatchWithoutAStreamIsChecked(t *testing.T) {
 			for _, e := range f.GetEvents().GetEvents() {
 				paths = append(paths, e.GetPath())
 			}
-			ended = f.GetEnded().GetReason()
+			if f.GetEnded() != nil {
+				ended = f.GetEnded().GetReason()
+			}
 			return nil
 		}
 		watch := func(prefix string, send func(context.Context, *lockstepv1.WatchFrame) error) error {
-			return c.Node(node).Watch(t.Context(), h.Caller, &lockstepv1.WatchSet{Watches: []*lockstepv1.StartWatch{{Watch: 1, Prefix: prefix}}}, send)
+			set := &lockstepv1.WatchSet{Watches: []*lockstepv1.StartWatch{{Watch: 1, Prefix: prefix}}}
+			return c.Node(node).Watch(t.Context(), h.Caller, set, send)
 		}
 		require.NoError(t, watch("no path", note))
 		assert.Equal(t, lockstepv1.WatchEnded_REASON_INVALID, ended)

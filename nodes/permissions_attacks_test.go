@@ -126,6 +126,9 @@ var attacks = map[protoreflect.Name]attack{
 	}, func(f *lockstepv1.NodeFrame) bool {
 		return f.GetDeadlockList() != nil && len(f.GetDeadlockList().GetDeadlocks()) == 0
 	}},
+	"get_lock": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetLock{GetLock: &lockstepv1.GetLock{Path: "/victim/1"}}}
+	}, forbidden},
 	"explain": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/victim/1"}}}
 	}, forbidden},

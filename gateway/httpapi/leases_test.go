@@ -47,6 +47,62 @@ func TestALeaseBelongsToItsSecretAtEveryNode(t *testing.T) {
 	})
 }
 
+func TestOnlyTheAdopterKeepsALease(t *testing.T) {
+	const byAdopter = `{"secret":%q,"adopter":%q}`
+	inBed(t, func(t *testing.T, b *bed) {
+		u, first, second := b.user("a", b.Followers()[0]), rand.Text(), rand.Text()
+		lease := u.want("200", "Lease/Acquire", `{"path":"/x"}`)
+		secret := lease.field("secret")
+		u.want("400 invalid", "Lease/Adopt", bySecret, secret)
+		u.want("400 invalid", "Lease/Adopt", byAdopter, secret, "worker-1")
+		adopted := u.want("200", "Lease/Adopt", `{"secret":%q,"adopter":%q,"ttlMs":60000}`, secret, first)
+		require.Equal(t, lease.field("token"), adopted.field("token"))
+		require.Equal(t, "58811", adopted.field("validForMs"))
+		b.crash(b.Leader())
+		clock.Sleep(10 * time.Second)
+		u.want("409 adopted", "Lease/Acquire", `{"path":"/x","secret":%q}`, secret)
+		u.want("409 adopted", "Lease/Extend", bySecret, secret)
+		u.want("409 adopted", "Lease/Release", bySecret, secret)
+		for _, method := range []string{"Lease/Adopt", "Lease/Extend", "Lease/Release"} {
+			u.want("409 adopted", method, byAdopter, secret, second)
+			u.want("200", method, byAdopter, secret, first)
+		}
+	})
+}
+
+func TestPollingKeepsThePlaceInTheQueue(t *testing.T) {
+	const poll = `{"path":"/x","waitMs":-1,"poll":true,"secret":%q}`
+	inBed(t, func(t *testing.T, b *bed) {
+		u, holder, first, second := b.user("a", "n1").leavingAfter(5*time.Second), rand.Text(), rand.Text(), rand.Text()
+		u.want("400 invalid", "Lease/Acquire", poll, "")
+		u.want("200", "Lease/Acquire", forever, holder)
+		for _, secret := range []string{first, second, second, first, second, first} {
+			r := u.want("200", "Lease/Acquire", poll, secret)
+			require.Equal(t, "true", r.field("queued"))
+			require.NotContains(t, r.body, "token")
+			clock.Sleep(3 * time.Second)
+		}
+		u.want("200", "Lease/Release", bySecret, holder)
+		require.Equal(t, "true", u.want("200", "Lease/Acquire", poll, second).field("queued"))
+		clock.Sleep(5 * time.Second)
+		require.InDelta(t, 24_500, number(u.want("200", "Lease/Acquire", poll, first).field("validForMs")), 100, "the TTL counts from the grant")
+	})
+}
+
+func TestGetLockRejectsWhatAListingHides(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		root, _, header := b.user("root", b.Leader()).open()
+		root.want("200", "Lease/Acquire", `{"path":"/deploy/web/1","value":"v"}`)
+		root.want("200", "Cluster/SetACL", `{%s,"acl":{"rules":[{"principal":"root","path":"/","permissions":16},
+			{"principal":"a","path":"/deploy/web","permissions":1}]}}`, header(1))
+		a := b.user("a", b.Leader())
+		a.want("200", "Lock/ListLocks", `{"prefix":"/deploy"}`)
+		a.want("403 forbidden", "Lock/GetLock", `{"path":"/deploy"}`)
+		require.NotContains(t, a.want("200", "Lock/GetLock", `{"path":"/deploy/web"}`).body, "/deploy/web/1")
+		require.Equal(t, "dg==", a.want("200", "Lock/GetLock", `{"path":"/deploy/web/1"}`).field("lockInfo", "lock", "value", "data"))
+	})
+}
+
 func TestTheHostOfALeaseDoesNotComeFromItsLabel(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		a := b.user("a", "n1")

@@ -4,6 +4,7 @@ import (
 	"compress/gzip"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
@@ -23,17 +25,99 @@ func watchSet(prefixes ...string) *lockstepv1.WatchSet {
 	return set
 }
 
+// untilConfirmed reads a stream up to its next confirmation, and returns why watches have ended.
+func untilConfirmed(t *testing.T, stream *connect.ServerStreamForClient[lockstepv1.WatchFrame]) map[uint64]string {
+	t.Helper()
+	ended := map[uint64]string{}
+	for f := next(t, stream); f.GetConfirmed() == nil; f = next(t, stream) {
+		if f.GetEnded() != nil {
+			ended[f.GetWatch()] = reasonName(f.GetEnded().GetReason())
+		}
+	}
+	return ended
+}
+
+func (u user) watch(set *lockstepv1.WatchSet) *connect.ServerStreamForClient[lockstepv1.WatchFrame] {
+	return streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", set, connect.WithProtoJSON())
+}
+
+func TestInvalidWatchSetsAreRejected(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		one := watchSet("/").GetWatches()
+		for want, set := range map[string]*lockstepv1.WatchSet{
+			"at least one": {},
+			"at least 250": {Watches: one, ConfirmMs: 1},
+			"at most 64":   {Watches: one, StreamId: strings.Repeat("x", 65)},
+			"the ID 1":     {Watches: slices.Repeat(one, 2)},
+		} {
+			stream := b.user("a", "n1").watch(set)
+			require.False(t, stream.Receive())
+			require.ErrorContains(t, stream.Err(), want)
+			require.NoError(t, stream.Close())
+		}
+	})
+}
+
+func TestWatchesShareAStreamAndFailAlone(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow(`{"principal":"a","requests":5}`)
+		longest := ("/open" + strings.Repeat("/"+strings.Repeat("x", 99), 20))[:lockpath.MaxBytes]
+		u := b.user("a", "n1")
+		stream := u.watch(watchSet(slices.Concat([]string{"/closed", "/open/a"}, slices.Repeat([]string{longest}, 1024))...))
+		defer stream.Close()
+		require.Equal(t, map[uint64]string{1: "forbidden", 1026: "quota"}, untilConfirmed(t, stream))
+		u.want("200", "Lease/Acquire", `{"path":"/open/a"}`)
+		f := next(t, stream)
+		for len(f.GetEvents().GetEvents()) == 0 {
+			f = next(t, stream)
+		}
+		require.EqualValues(t, 2, f.GetWatch())
+	})
+}
+
+func TestAReopenedStreamTakesOverTheWatchQuota(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow(`{"principal":"a","watches":2}`)
+		set := watchSet("/open/a", "/open/b", "/open/c")
+		set.StreamId = "same"
+		other := b.user("b", "n1").watch(set)
+		defer other.Close()
+		require.Empty(t, untilConfirmed(t, other))
+		for range 3 {
+			stream := b.user("a", "n1").watch(set)
+			defer stream.Close()
+			require.Equal(t, map[uint64]string{3: "quota"}, untilConfirmed(t, stream))
+		}
+		require.Empty(t, untilConfirmed(t, other), "another principal's stream is not replaced")
+	})
+}
+
+func TestAResumedStreamIsCurrentAtItsFirstConfirmation(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		u, set := b.user("a", b.Leader()), watchSet("/quiet", "/busy")
+		old := u.watch(set)
+		for _, start := range set.GetWatches() {
+			start.After = next(t, old).GetStarted().GetPosition()
+		}
+		require.NoError(t, old.Close())
+		u.want("200", "Lease/Acquire", `{"path":"/busy"}`)
+
+		began, stream := clock.Now(), u.watch(set)
+		defer stream.Close()
+		got := map[uint64]*lockstepv1.WatchEvents{}
+		for f := next(t, stream); f.GetConfirmed() == nil; f = next(t, stream) {
+			got[f.GetWatch()] = f.GetEvents()
+		}
+		require.Less(t, clock.Since(began), time.Second)
+		require.Len(t, got[2].GetEvents(), 1)
+		require.Equal(t, got[2].GetThrough().GetIndex(), got[1].GetThrough().GetIndex())
+	})
+}
+
 func TestIdleWatchDiffersFromADeadOne(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		node := b.Followers()[0]
 		u := b.user("a", node)
-		set := watchSet("/")
-		set.ConfirmMs = 1
-		hasty := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", set, connect.WithGRPCWeb())
-		require.False(t, hasty.Receive())
-		require.ErrorContains(t, hasty.Err(), "at least 250")
-		require.NoError(t, hasty.Close())
-
 		watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", watchSet("/x"), connect.WithProtoJSON())
 		defer watch.Close()
 		verdict := func() string {

@@ -101,7 +101,7 @@ func (c *call) lockState(path string, info lockInfo) error {
 		Host: host, ClientKind: lockstepv1.ClientKindTerraform,
 	}, false /* poll */)
 	if reasonOf(err) != lockstepv1.Reason_REASON_HELD {
-		return err // a lease of unknown outcome must not be withdrawn: a retry may have adopted it
+		return err // a lease of unknown outcome must not be withdrawn: a retry may be using it
 	}
 	holder, err := c.stateHolder(path)
 	if err != nil {

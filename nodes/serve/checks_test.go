@@ -80,6 +80,7 @@ func whole() []*lockstepv1.ClientFrame {
 			ListLeftovers: &lockstepv1.ListLeftovers{Prefix: "/a", Principal: "p", After: &lockstepv1.Leftover{Path: "/a"}},
 		}},
 		{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/a"}}},
+		{Body: &lockstepv1.ClientFrame_GetLock{GetLock: &lockstepv1.GetLock{Path: "/a", Consistency: c}}},
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: &lockstepv1.ChangeMember{
 			Node: "n", Address: "a:1", Old: "o", FromLeader: "l", Client: "c", Host: "h",

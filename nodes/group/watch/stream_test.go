@@ -245,7 +245,7 @@ func TestRejections(t *testing.T) {
 	c.start(&lockstepv1.StartWatch{Watch: 3, Prefix: "/"})
 	c.started(3)
 	c.start(&lockstepv1.StartWatch{Watch: 4, Prefix: "/"})
-	assert.Equal(t, lockstepv1.WatchEnded_REASON_INVALID, c.ended(4).GetReason(), "as many as a stream may carry")
+	assert.Equal(t, lockstepv1.WatchEnded_REASON_QUOTA, c.ended(4).GetReason(), "as many as a stream may carry")
 	c.start(&lockstepv1.StartWatch{Watch: 3, Prefix: "/"})
 	assert.Equal(t, lockstepv1.WatchEnded_REASON_INVALID, c.ended(3).GetReason(), "the number is taken")
 }
