@@ -45,7 +45,7 @@ func BenchmarkClients(b *testing.B) {
 	}
 	all := []installedClient{installWheel(b), installTarball(b)}
 	for _, l := range all {
-		processes[l.name] = l.start(b, c.Data, nil, "driver", "pairs", "/"+l.name)
+		processes[l.name] = l.start(b, c.Data, nil, "app", "pairs", "/"+l.name)
 	}
 	times := map[string][]time.Duration{}
 	for b.Loop() {

@@ -156,7 +156,7 @@ func clientsFindWhatGoFinds(t *testing.T, all []installedClient) {
 	require.NoError(t, os.WriteFile(dir+"/cases.json", encoded, 0o600))
 	lines := map[string][]string{}
 	for _, l := range all {
-		p := l.start(t, "", nil, "driver", "find", dir+"/cases.json")
+		p := l.start(t, "", nil, "app", "find", dir+"/cases.json")
 		require.Zero(t, p.Wait(t), p.Output())
 		lines[l.name] = p.Lines()
 	}

@@ -11,14 +11,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/chaos/process/relay"
-	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/e2e/harness"
 )
@@ -41,7 +38,7 @@ func countWhileLeadersDie(t *testing.T, c *harness.Cluster, env []string, client
 	}
 	processes := make([]*harness.Process, len(clients))
 	for i, l := range clients {
-		processes[i] = l.start(t, c.Data, env, "driver", "count", dir, strconv.Itoa(i))
+		processes[i] = l.start(t, c.Data, env, "app", "count", dir, strconv.Itoa(i))
 	}
 	for _, p := range processes {
 		p.Line(t, "ready")
@@ -84,146 +81,6 @@ func reportedValidities(t *testing.T, processes []*harness.Process) *harness.Val
 	return validities
 }
 
-// clientsLeaveAFrozenNode stops the only node that the clients were told of. Holders keep their locks, and waiters their places.
-func clientsLeaveAFrozenNode(t *testing.T, all []installedClient) {
-	t.Helper()
-	c := harness.StartCluster(t, harness.Options{})
-	leader := c.WaitLeader(t)
-	observer, env := c.Client(t), []string{"LOCKSTEP_ENDPOINTS=" + leader.Address}
-	var processes []*harness.Process
-	for _, l := range all {
-		holder := l.start(t, c.Data, env, "driver", "hold", "/"+l.name, "8")
-		holder.Line(t, "holds ")
-		processes = append(processes, holder, l.start(t, c.Data, env, "driver", "hold", "/"+l.name, "8"))
-	}
-	harness.Eventually(t, "the waiters", func() bool { return len(waitersBelow(t, observer, "/")) == len(all) })
-	var watchers []*harness.Process
-	for _, l := range all {
-		watchers = append(watchers, l.start(t, c.Data, env, "driver", "observe", "/"+l.name))
-		watchers[len(watchers)-1].Line(t, "leader mine")
-	}
-	places := waitersBelow(t, observer, "/")
-
-	leader.Process.Signal(t, syscall.SIGSTOP)
-	time.Sleep(12 * time.Second) // an election and a TTL
-	require.Equal(t, places, waitersBelow(t, observer, "/"))
-	for _, p := range processes {
-		p.Send("")
-		p.Line(t, "released")
-	}
-	for _, p := range watchers {
-		harness.Eventually(t, "all leaders", func() bool { return len(p.Lines()) >= 4 })
-		require.Equal(t, []string{"leader mine", "leader none", "leader mine", "leader none"}, p.Lines())
-	}
-}
-
-// clientsThatArePausedCostOneTTL stops a process with ten waiters. When it goes on, they queue again.
-func clientsThatArePausedCostOneTTL(t *testing.T, all []installedClient) {
-	t.Helper()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	rival := c.Client(t)
-	for _, l := range all {
-		first, err := rival.Acquire(t.Context(), "/hot")
-		require.NoError(t, err)
-		p := l.start(t, c.Data, nil, "driver", "queue", "/hot")
-		harness.Eventually(t, "the waiters", func() bool { return len(waitersBelow(t, rival, "/hot")) == 10 })
-		p.Signal(t, syscall.SIGSTOP)
-		require.NoError(t, first.Release(t.Context()))
-		second, err := rival.Acquire(t.Context(), "/hot")
-		require.NoError(t, err)
-		require.Equal(t, first.Token()+2, second.Token(), "only one waiter of %s gets the lock", l.name)
-		p.Signal(t, syscall.SIGCONT)
-		harness.Eventually(t, "the waiters", func() bool { return len(waitersBelow(t, rival, "/hot")) == 10 })
-		require.NoError(t, second.Release(t.Context()))
-		require.Zero(t, p.Wait(t), p.Output())
-	}
-}
-
-// clientsGoOnAfterARestore restores a backup that has the session of a holder, but neither that of a leader nor that of its successor.
-func clientsGoOnAfterARestore(t *testing.T, all []installedClient) {
-	t.Helper()
-	c, file := harness.StartCluster(t, harness.Options{Nodes: 1}), filepath.Join(t.TempDir(), "x.backup")
-	run, node := operating(t, c), c.Nodes[0]
-	each := func(line, role, path string, args ...string) (processes []*harness.Process) {
-		for _, l := range all {
-			p := l.start(t, c.Data, nil, "driver", append([]string{role, path + l.name}, args...)...)
-			if line != "" {
-				p.Line(t, line)
-			}
-			processes = append(processes, p)
-		}
-		return processes
-	}
-	saved := each("holds ", "hold", "/saved/", "600")
-	run(0, "backup save "+file)
-	leaders := each("holds ", "hold", "/later/", "600")
-	watchers := each("leader mine", "observe", "/later/")
-	successors, observer := each("", "hold", "/later/", "600"), c.Client(t)
-	harness.Eventually(t, "the waiters", func() bool { return len(waitersBelow(t, observer, "/later")) == len(all) })
-
-	node.Kill(t)
-	c.Wipe(t, node)
-	c.Restore(t, node.Name, file)
-	node.Start(t)
-	for i := range all {
-		saved[i].Line(t, "lost session_expired")
-		leaders[i].Line(t, "lost session_expired")
-		successors[i].Line(t, "holds ")
-		successors[i].Send("")
-		watchers[i].Line(t, "leader none")
-	}
-}
-
-// clientsTellOfALossInTime lets the requests of holders hang. A rival still reaches the node, over QUIC.
-func clientsTellOfALossInTime(t *testing.T, c *harness.Cluster, all []installedClient) {
-	t.Helper()
-	const margin = time.Second
-	rival := c.Client(t, client.WithTransport("quic"))
-	holders, taken := make([]*harness.Process, len(all)), make([]chan time.Time, len(all))
-	for i, l := range all {
-		holders[i], taken[i] = l.start(t, c.Data, nil, "driver", "hold", "/cut/"+l.name, "4"), make(chan time.Time, 1)
-		holders[i].Line(t, "holds ")
-		go func() {
-			defer close(taken[i])
-			if _, err := rival.Acquire(t.Context(), "/cut/"+l.name); err == nil {
-				taken[i] <- time.Now()
-			}
-		}()
-	}
-	stalls := harness.StartStallMeter(t)
-	c.Relay.Block(relay.TCP)
-	for i, p := range holders {
-		var told, left int64
-		_, err := fmt.Sscanf(p.Line(t, "lost "), "not_extended %d %d", &told, &left)
-		require.NoError(t, err, p.Output())
-		p.Send("")
-		if at := <-taken[i]; left > 0 || stalls.Stalled() < margin/2 {
-			require.Positive(t, left, "%s was told too late", all[i].name)
-			require.Less(t, told+left, at.UnixMilli(), "the validity of %s overlaps that of its rival", all[i].name)
-		}
-	}
-	for _, p := range holders {
-		p.Line(t, "failed LockLost")
-	}
-}
-
-// clientsGiveUpWithoutAQuorum has a timeout that is shorter than a node looks for a leader. That silence is no wait in a queue.
-func clientsGiveUpWithoutAQuorum(t *testing.T, all []installedClient) {
-	t.Helper()
-	c := harness.StartCluster(t, harness.Options{})
-	for _, n := range c.Followers(c.WaitLeader(t)) {
-		n.Kill(t)
-	}
-	time.Sleep(4 * time.Second) // until it steps down, the leader also delays GetStatus
-	var waiters []*harness.Process
-	for _, l := range all {
-		waiters = append(waiters, l.start(t, c.Data, nil, "driver", "wait", "/a", "1.2"))
-	}
-	for _, p := range waiters {
-		p.Line(t, "failed Unavailable")
-	}
-}
-
 // clientsGetThroughWhileBusy uses up the quota of requests. A node then rejects GetStatus, but still extends and releases.
 func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
 	t.Helper()
@@ -233,7 +90,7 @@ func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
 	for _, l := range all {
 		password, _, err := admin.New(observer).IssuePassword(t.Context(), "busy-"+l.name, "", admin.PasswordLimits{})
 		require.NoError(t, err)
-		holders[password] = l.start(t, c.Data, []string{"LOCKSTEP_PASSWORD=" + password}, "driver", "hold", "/"+l.name, "12")
+		holders[password] = l.start(t, c.Data, []string{"LOCKSTEP_PASSWORD=" + password}, "app", "hold", "/"+l.name, "12")
 	}
 	own, err := c.Credentials()
 	require.NoError(t, err)
@@ -259,53 +116,4 @@ func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
 	locks, err := observer.ListLocks(t.Context(), "/").Collect()
 	require.NoError(t, err)
 	require.Empty(t, locks)
-}
-
-// clientsKnowOfAnOutage takes the quorum away. Watches say so and tries fail at once, while a release and a patient request go on.
-func clientsKnowOfAnOutage(t *testing.T, all []installedClient) {
-	t.Helper()
-	c := harness.StartCluster(t, harness.Options{})
-	var processes []*harness.Process
-	for _, l := range all {
-		processes = append(processes, l.start(t, c.Data, nil, "driver", "outage", "/"+l.name))
-	}
-	awaitLines(t, processes, "ready")
-	followers := c.Followers(c.WaitLeader(t))
-	for _, n := range followers {
-		n.Kill(t)
-	}
-	awaitLines(t, processes, "open")
-	followers[0].Start(t)
-	awaitLines(t, processes, "closed")
-}
-
-func awaitLines(t *testing.T, processes []*harness.Process, line string) {
-	t.Helper()
-	for _, p := range processes {
-		p.Line(t, line)
-	}
-}
-
-// clientsShareEqualWatches gives 60 watches a quota of 12. That leaves room for listings, and for streams whose end is on its way.
-func clientsShareEqualWatches(t *testing.T, all []installedClient) {
-	t.Helper()
-	const early, count = 200, 4600
-	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	clientScript(t, c.Data, "lockstep acl quota '*' --watches 12 --data .")
-	writer, err := c.Client(t).NewSession(t.Context())
-	require.NoError(t, err)
-	var processes []*harness.Process
-	for i := range count + 1 {
-		_, err := writer.SetValue(t.Context(), "/count", []byte(strconv.Itoa(i)))
-		require.NoError(t, err)
-		switch {
-		case i < len(all):
-			processes = append(processes, all[i].start(t, c.Data, nil, "driver", "share", "/count", strconv.Itoa(count)))
-		case i < early:
-			time.Sleep(10 * time.Millisecond)
-		case i == early:
-			awaitLines(t, processes, "ready")
-		}
-	}
-	awaitLines(t, processes, "complete")
 }

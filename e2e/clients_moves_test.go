@@ -3,12 +3,15 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
-	"syscall"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,21 +20,21 @@ import (
 	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin/federation"
+	"lockstep/e2e/conformance"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 const roleMover = "mover"
 
-// moveAndDie kills a mover at a phase.
-func moveAndDie(t *testing.T, f harness.Federation, prefix, to string, phase federation.Phase) {
-	t.Helper()
-	moveUntil(t, f, prefix, to, phase).Kill(t)
-}
-
 // moveUntil returns a mover that has reached a phase. It goes on when it gets a line.
 func moveUntil(t *testing.T, f harness.Federation, prefix, to string, phase federation.Phase) *harness.Process {
 	t.Helper()
-	p := startRole(t, f["a"], roleMover, prefix, to, string(phase))
+	self, err := os.Executable()
+	require.NoError(t, err)
+	p := harness.Start(t, harness.Command{
+		Path: self, Args: []string{prefix, to, string(phase)}, Env: []string{envRole + "=" + roleMover, "LOCKSTEP_DATA=" + f["a"].Data},
+	})
 	p.Line(t, "reached")
 	return p
 }
@@ -52,67 +55,6 @@ func runMover() error {
 	return federation.New(c).Move(context.Background(), routes.Range{Prefix: prefix}, to, federation.MoveOptions{Progress: stop})
 }
 
-func freezeCluster(t *testing.T, c *harness.Cluster) (thaw func()) {
-	t.Helper()
-	for _, n := range c.Nodes {
-		n.Process.Signal(t, syscall.SIGSTOP)
-	}
-	return func() {
-		for _, n := range c.Nodes {
-			n.Process.Signal(t, syscall.SIGCONT)
-		}
-		c.WaitLeader(t)
-	}
-}
-
-// clientsKeepClustersApart floods and then freezes each cluster. The flood comes from the clients that use the other one.
-func clientsKeepClustersApart(t *testing.T, all []installedClient) {
-	f := harness.StartFederation(t, harness.Options{Nodes: 1}, "a", "b")
-	moveRange(t, f, "/b", "b")
-	for _, names := range [][2]string{{"a", "b"}, {"b", "a"}} {
-		sick, well := names[0], names[1]
-		t.Run(sick, func(t *testing.T) {
-			puppets := append(startPuppets(t, all, f["a"]), startGoPuppet(t, f["a"]))
-			for _, p := range puppets {
-				p.must("lock 5 /" + sick + "/@")
-				p.must("flood /" + sick + "/@-flood")
-			}
-			useFor(t, 3*time.Second, puppets, "/"+well+"/@")
-			idle := append(startPuppets(t, all, f["a"]), startGoPuppet(t, f["a"])) // they have never used the other cluster
-			for _, p := range idle {
-				p.must("lock 5 /" + sick + "/@")
-			}
-			defer freezeCluster(t, f[sick])()
-			useFor(t, 8*time.Second, append(puppets, idle...), "/"+well+"/@") // until well after the circuit breakers have opened
-			for _, p := range puppets {
-				require.Contains(t, p.begin("lock 0 /"+sick+"/@")(""), "cluster "+sick)
-				p.must("stop") // the first try of a new process needs the processor time
-			}
-			late := startPuppets(t, all, f["a"], "LOCKSTEP_ENDPOINTS="+f[sick].Nodes[0].Address+","+f[well].Nodes[0].Address)
-			useFor(t, time.Second, late, "/"+well+"/@")
-		})
-	}
-}
-
-// useFor makes calls that all have to succeed.
-func useFor(t *testing.T, d time.Duration, puppets []*puppet, path string) {
-	t.Helper()
-	rounds, began := 0, time.Now()
-	for ; rounds < 3 || time.Since(began) < d; rounds++ {
-		for _, p := range puppets {
-			p.must("lock 0 " + path)
-			p.must(fmt.Sprintf("set %s %d", path, rounds))
-			require.Equal(t, strconv.Itoa(rounds), p.must("get "+path))
-			if p.language != "go" {
-				p.must("adopt " + p.must("lease "+path))
-				p.begin("allow " + path + "-rate")("ok 1")
-			}
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	t.Logf("%d rounds of %d clients in %v", rounds, len(puppets), time.Since(began))
-}
-
 const countersSchema = `
 CREATE TABLE counters (path text PRIMARY KEY, n int);
 INSERT INTO counters VALUES ('/counters/1', 0), ('/counters/2', 0);
@@ -123,26 +65,51 @@ CREATE FUNCTION store(text, bigint, bigint, int, text) RETURNS int LANGUAGE sql 
   UPDATE counters SET n = $4 WHERE path = $1 RETURNING n;
 $$`
 
-// clientsCountWhileARangeMoves sets no limit on waits, so no call may fail at all.
-func clientsCountWhileARangeMoves(t *testing.T, all []installedClient) {
+// increment adds 1 to a row under its lock, and keeps a copy in the lock's value.
+func increment(t *testing.T, c conformance.Client, db *sql.DB, path string) {
+	t.Helper()
+	holder := c.Hold("lock %s", path)
+	var n int
+	require.NoError(t, db.QueryRow("SELECT n FROM counters WHERE path = $1", path).Scan(&n))
+	require.Equal(t, strconv.Itoa(n), cmp.Or(c.Do("get %s", path), "0"))
+	_, err := db.Exec("SELECT store($1, $2, $3, $4, $5)", path, holder.Token, holder.Floor, n+1, c.Language)
+	require.NoError(t, err)
+	holder.Send(fmt.Sprint("write value=", n+1)).Expect("ok")
+	holder.Release()
+}
+
+// Waits have no limit, so no call may fail.
+func TestClientsCountWhileARangeMoves(t *testing.T) {
+	testenv.Slow(t, "moves a range 40 times")
 	const moves = 2 * 20
 	db := startPostgreSQL(t)
 	db.run(t, countersSchema)
 	f := harness.StartFederation(t, harness.Options{}, "a", "b")
-	puppets := append(startPuppets(t, all, f["a"]), startGoPuppet(t, f["a"]))
-	var counters []func(string) string
-	for _, p := range puppets {
-		for _, path := range []string{"/counters/1", "/counters/2"} {
-			counters = append(counters, p.begin("count "+path+" "+strings.Join(db.shell, " ")))
+	pool, err := sql.Open("postgres", db.shell[len(db.shell)-1])
+	require.NoError(t, err)
+	defer pool.Close()
+	var counters sync.WaitGroup
+	var total atomic.Int64
+	counting, stop := context.WithCancel(t.Context())
+	defer counters.Wait()
+	defer stop()
+	paths := []string{"/counters/1", "/counters/2"}
+	for _, l := range conformance.Languages {
+		c := l.Start(t, "LOCKSTEP_DATA="+f["a"].Data).Open(t, "")
+		for _, path := range paths {
+			counters.Go(func() {
+				for ; counting.Err() == nil; time.Sleep(20 * time.Millisecond) {
+					increment(t, c, pool, path)
+					total.Add(1)
+				}
+			})
 		}
 	}
+	writers := strconv.Itoa(len(conformance.Languages) * len(paths))
 	awaitWrites := func() {
 		last := db.value(t, "SELECT coalesce(max(id), 0) FROM writes")
 		harness.Eventually(t, "a write of each counter", func() bool {
-			for _, p := range puppets {
-				require.NotRegexp(t, "(?m)^#", p.Output(), "%s has stopped counting", p.language)
-			}
-			return db.value(t, "SELECT count(DISTINCT (path, client)) FROM writes WHERE id > "+last) == strconv.Itoa(len(counters))
+			return db.value(t, "SELECT count(DISTINCT (path, client)) FROM writes WHERE id > "+last) == writers
 		})
 	}
 	awaitWrites()
@@ -152,19 +119,12 @@ func clientsCountWhileARangeMoves(t *testing.T, all []installedClient) {
 		awaitWrites()
 		require.Equal(t, sqlStale, db.check(t, old[0], old[1], old[2]), "a late writer from the old cluster")
 	}
-	for _, p := range puppets {
-		p.must("stop")
-	}
-	total := 0
-	for _, expect := range counters {
-		added, err := strconv.Atoi(expect("ok "))
-		require.NoError(t, err)
-		total += added
-	}
-	require.Equal(t, strconv.Itoa(total), db.value(t, "SELECT sum(n) FROM counters"))
+	stop()
+	counters.Wait()
+	require.Equal(t, fmt.Sprint(total.Load()), db.value(t, "SELECT sum(n) FROM counters"))
 	require.Equal(t, "0", db.value(t, `SELECT count(*) FROM
 		(SELECT floor < lag(token) OVER (PARTITION BY path ORDER BY id) AS low FROM writes) AS floors WHERE low`))
-	t.Logf("%d increments during %d moves", total, moves)
+	t.Logf("%d increments during %d moves", total.Load(), moves)
 }
 
 // moveWithFault makes move number i. At each phase in turn, it kills the mover, the leader of the source, or that of the target.
@@ -187,5 +147,5 @@ func moveWithFault(t *testing.T, f harness.Federation, i int) {
 		leader.Start(t)
 		victim.WaitServing(t, leader)
 	}
-	moveRange(t, f, "/counters", to)
+	f["a"].Must(t, "routes", "move", "/counters", "--to", to)
 }

@@ -165,7 +165,7 @@ func clientsBearLostAndRepeatedRequests(t *testing.T, all []installedClient) {
 	})
 	observer := c.Client(t)
 	for _, l := range all {
-		p := l.start(t, "", env, "driver", "churn", "/"+l.name)
+		p := l.start(t, "", env, "app", "churn", "/"+l.name)
 		p.Line(t, "done")
 		_, err := observer.Acquire(t.Context(), "/"+l.name, client.WithWait(10*time.Second))
 		require.NoError(t, err)
@@ -194,7 +194,7 @@ func clientsDistrustHeartbeatsWithoutEvents(t *testing.T, all []installedClient)
 	for _, l := range all {
 		for _, ttl := range []string{"6", "600"} {
 			path := "/" + l.name + "/" + ttl
-			holders[path] = l.start(t, "", env, "driver", "hold", path, ttl)
+			holders[path] = l.start(t, "", env, "app", "hold", path, ttl)
 			holders[path].Line(t, "holds ")
 		}
 	}

@@ -38,7 +38,6 @@ func TestClients(t *testing.T) {
 	t.Run("hosts", func(t *testing.T) { clientsCountInTheirHosts(t, all[0], all[1]) })
 	t.Run("proxies", func(t *testing.T) { clientsWorkBehindProxies(t, all) })
 	t.Run("unreliable proxy", func(t *testing.T) { clientsBearLostAndRepeatedRequests(t, all) })
-	t.Run("equal watches", func(t *testing.T) { clientsShareEqualWatches(t, all) })
 	t.Run("organisation", func(t *testing.T) {
 		withEachCA(t, func(t *testing.T, o organisation) {
 			t.Helper()
@@ -51,33 +50,13 @@ func TestClients(t *testing.T) {
 		t.Parallel()
 		clientsDistrustHeartbeatsWithoutEvents(t, all)
 	})
-	t.Run("restore", func(t *testing.T) {
-		t.Parallel()
-		clientsGoOnAfterARestore(t, all)
-	})
-	t.Run("paused waiters", func(t *testing.T) {
-		t.Parallel()
-		clientsThatArePausedCostOneTTL(t, all)
-	})
-	t.Run("frozen node", func(t *testing.T) {
-		t.Parallel()
-		clientsLeaveAFrozenNode(t, all)
-	})
-	t.Run("no quorum", func(t *testing.T) {
-		t.Parallel()
-		clientsGiveUpWithoutAQuorum(t, all)
-	})
-	t.Run("outage", func(t *testing.T) {
-		t.Parallel()
-		clientsKnowOfAnOutage(t, all)
-	})
 	t.Run("busy principal", func(t *testing.T) {
 		t.Parallel()
 		clientsGetThroughWhileBusy(t, all)
 	})
 	t.Run("one node", func(t *testing.T) {
 		t.Parallel()
-		c := harness.StartCluster(t, harness.Options{Nodes: 1, Relayed: true})
+		c := harness.StartCluster(t, harness.Options{Nodes: 1})
 		for _, l := range all {
 			t.Run(l.name+" API", func(t *testing.T) {
 				output := clientScript(t, l.dir, fmt.Sprintf("LOCKSTEP_DATA=%q timeout 300 %q api%s", c.Data, l.interpreter, l.extension))
@@ -87,7 +66,6 @@ func TestClients(t *testing.T) {
 			t.Run(l.name+" interrupt", func(t *testing.T) { l.withdrawsAtCtrlC(t, c) })
 		}
 		t.Run("recipes", func(t *testing.T) { clientsShareRecordsAndRates(t, c, all) })
-		t.Run("cut off", func(t *testing.T) { clientsTellOfALossInTime(t, c, all) })
 	})
 }
 
@@ -123,7 +101,7 @@ func installTarball(t testing.TB) installedClient {
 		echo '{"type": "module"}' > package.json
 		npm install --offline --no-audit --no-fund ./*.tgz
 		cp "$root"/client/typescript/test/*.ts .
-		"$modules"/.bin/esbuild "$root"/client/typescript/src/worker/{names,routes}.ts --bundle --platform=node --format=esm --outdir=.
+		"$modules"/.bin/esbuild "$root"/client/typescript/src/worker/names.ts --bundle --platform=node --format=esm --outdir=.
 		"$modules"/.bin/tsc --strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --typeRoots "$modules"/@types ./*.ts`)
 	return l
 }
@@ -146,7 +124,7 @@ func (l installedClient) provesWhoItIs(t *testing.T, c *harness.Cluster) {
 	require.NoError(t, err)
 	ca := "LOCKSTEP_CA=" + c.Data + "/client/ca.pem"
 	hold := func(data string, env ...string) *harness.Process {
-		return l.start(t, data, append(env, "LOCKSTEP_ENDPOINTS="+c.Nodes[0].Address), "driver", "hold", path, "30")
+		return l.start(t, data, append(env, "LOCKSTEP_ENDPOINTS="+c.Nodes[0].Address), "app", "hold", path, "30")
 	}
 
 	p := hold("", ca, "LOCKSTEP_PASSWORD="+password)
@@ -172,7 +150,7 @@ func (l installedClient) withdrawsAtCtrlC(t *testing.T, c *harness.Cluster) {
 	observer, path := c.Client(t), "/interrupt/"+l.name
 	_, err := observer.Acquire(t.Context(), path)
 	require.NoError(t, err)
-	p := l.start(t, c.Data, nil, "driver", "hold", path, "30")
+	p := l.start(t, c.Data, nil, "app", "hold", path, "30")
 	harness.Eventually(t, "a waiter", func() bool { return len(waitersBelow(t, observer, path)) == 1 })
 	p.Signal(t, syscall.SIGINT)
 	require.Equal(t, 128+int(syscall.SIGINT), p.Wait(t), p.Output())

@@ -52,7 +52,7 @@ func holder(t *testing.T, c *harness.Cluster, path string, ttl time.Duration, re
 }
 
 func runHelper(role string) int {
-	run := map[string]func() error{roleHolder: runHolder, roleAttacker: runAttacker, rolePuppet: runPuppet, roleMover: runMover}[role]
+	run := map[string]func() error{roleHolder: runHolder, roleAttacker: runAttacker, roleMover: runMover}[role]
 	if run == nil {
 		fmt.Println("no such role:", role)
 		return 1

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"lockstep/e2e/conformance"
 	"lockstep/e2e/harness"
 )
 
@@ -28,6 +29,7 @@ func TestMain(m *testing.M) {
 		}
 	}
 	code := m.Run()
+	conformance.RemoveDrivers()
 	harness.RemoveBinaries()
 	os.Exit(code)
 }

@@ -199,7 +199,7 @@ func (o organisation) replacesItsCA(t *testing.T, clients []installedClient) {
 	require.NoError(t, err)
 	var holders []*harness.Process
 	for _, l := range clients {
-		p := l.start(t, o.Data, nil, "driver", "hold", "/"+l.name, "30")
+		p := l.start(t, o.Data, nil, "app", "hold", "/"+l.name, "30")
 		p.Line(t, "holds ")
 		holders = append(holders, p)
 	}
@@ -248,7 +248,7 @@ func clientsIgnoreTheCommonName(t *testing.T, all []installedClient) {
 		"LOCKSTEP_ENDPOINTS=" + impostor.Listener.Addr().String(), "LOCKSTEP_CA=" + o.dir + "/old/ca.crt", "LOCKSTEP_PASSWORD=" + text,
 	}
 	for _, l := range all {
-		assert.Regexp(t, "^ConfigError.*Hostname", l.start(t, "", env, "driver", "hold", "/job", "30").Line(t, "failed "))
+		assert.Regexp(t, "^ConfigError.*Hostname", l.start(t, "", env, "app", "hold", "/job", "30").Line(t, "failed "))
 	}
 }
 

@@ -13,16 +13,17 @@ REPORT = $(shell $(GO) tool -modfile=tools/deps/go.mod -n gotestsum) \
   $(GO) run ./tools/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
 
 UNIT_PACKAGES = $(call nonempty,unit packages,$(shell $(GO) list ./... | grep -v '^lockstep/e2e'))
+E2E_PACKAGES = $(call nonempty,e2e packages,$(shell $(GO) list ./e2e/... | grep -v /conformance))
 PROPERTY_PACKAGES = $(call nonempty,property tests,$(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestProp' .))))
 
 .PHONY: unit-short smoke selected unit properties hunt-properties race race-all cover fuzz alerts
-.PHONY: e2e e2e-ci languages redis-clients redis-failover kubernetes browser screenshots
+.PHONY: e2e e2e-ci conformance conformance-ci languages redis-clients redis-failover kubernetes browser screenshots
 
 unit-short: ## the quick unit tests
 	@$(GO_TEST) -short -timeout 10m $(UNIT_PACKAGES) | $(REPORT)
 
 smoke: service ## the quick end-to-end tests
-	@$(E2E) -short ./e2e/... | $(REPORT)
+	@$(E2E) -short $(E2E_PACKAGES) | $(REPORT)
 
 # `make test RUN=...` needs a single report, because the pattern may match in only one of its parts.
 selected: service
@@ -69,11 +70,19 @@ $(OTEL_PYTHON):
 
 e2e: export LOCKSTEP_E2E_OTEL_PYTHON := $(abspath $(OTEL_PYTHON))
 e2e: service $(OTEL_PYTHON) $(HELM) ## all end-to-end tests, with real databases and application servers
-	@PATH="$$PATH:$(abspath $(dir $(HELM)))" $(E2E) ./e2e/... | $(REPORT)
+	@PATH="$$PATH:$(abspath $(dir $(HELM)))" $(E2E) $(E2E_PACKAGES) | $(REPORT)
 
 e2e-ci: STRICT := 1
 e2e-ci: service ## the end-to-end tests for CI: curl, Python, leader kills, an upgrade, the CLI
 	@$(E2E) -run 'Readme|ServesHTTP|Curl|LeaderKilled|Upgrade|CommandLine$$' -skip '/docs' ./e2e | $(REPORT)
+
+conformance conformance-ci: client/typescript/node_modules/.package-lock.json
+conformance: service ## all client scenarios, and 1,000 random programs per client (SEED=n generates others)
+	@$(E2E) ./e2e/conformance -seed $(or $(SEED),0) | $(REPORT)
+
+conformance-ci: STRICT := 1
+conformance-ci: service ## the quick client scenarios, and 75 random programs per client
+	@$(E2E) -short ./e2e/conformance | $(REPORT)
 
 languages: service ## run every example in docs/languages.md; needs cargo and dotnet
 	@LOCKSTEP_E2E_ALL_LANGUAGES=1 $(E2E) -run '^TestExamplesOfEveryLanguage$$' ./e2e | $(REPORT)

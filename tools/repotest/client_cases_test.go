@@ -2,32 +2,33 @@ package repotest
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-func TestEveryClientCaseHasATest(t *testing.T) {
+func TestClientCasesMatchTheSuite(t *testing.T) {
 	chdirToRoot(t)
 	page, err := os.ReadFile("docs/client-cases.md")
 	require.NoError(t, err)
-	_, table, _ := strings.Cut(string(page), "---|\n")
-	require.NotEmpty(t, table)
-	link := regexp.MustCompile(`^\[([\w ]+)\]\(\.\./(.+)\)$`)
-	for row := range strings.Lines(table) {
-		cells := strings.Split(strings.Trim(row, "| \n"), " | ")
-		require.Len(t, cells, 5, row)
-		for _, cell := range cells[1:] {
-			if strings.HasPrefix(cell, "n/a: ") {
-				continue
-			}
-			test := link.FindStringSubmatch(cell)
-			require.NotNil(t, test, "%q is neither a test nor a reason", cell)
-			source, err := os.ReadFile(test[2])
-			require.NoError(t, err)
-			require.True(t, regexp.MustCompile(`(func |def |test\(")`+test[1]+`[("]`).Match(source), "there is no test %s", cell)
+	for _, link := range regexp.MustCompile(`\[([\w ]+)\]\(\.\./([^)]+\.(?:go|py|ts))\)`).FindAllStringSubmatch(string(page), -1) {
+		source, err := os.ReadFile(link[2])
+		require.NoError(t, err)
+		assert.True(t, regexp.MustCompile(`(func |def |test\(")`+link[1]+`[("]`).Match(source), "there is no test %s", link[0])
+	}
+
+	files, err := filepath.Glob("e2e/conformance/*_test.go")
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for _, test := range regexp.MustCompile(`func (Test\w+)\(t `).FindAllStringSubmatch(string(source), -1) {
+			assert.True(t, strings.Contains(string(page), "["+test[1]+"]"), "docs/client-cases.md has no row for %s", test[1])
 		}
 	}
 }

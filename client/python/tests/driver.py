@@ -1,176 +1,212 @@
-"""The processes of e2e/clients_*_test.go. client/typescript/test/driver.ts does the same."""
+"""The Python driver of the conformance suite. e2e/conformance/README.md describes the protocol."""
+
+from __future__ import annotations
 
 import asyncio
-import dataclasses
-import json
+import gc
+import logging
 import os
 import sys
-import time
+import threading
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from pathlib import Path
+from queue import SimpleQueue
+from typing import Any
 
 import lockstep
 
-
-def count(folder: str, number: str) -> None:
-    """Adds 50 to a counter. Every second process uses asyncio."""
-    counter, added = Path(folder, "counter"), 0
-    request = lockstep.lock("/counter", ttl=6, margin=2)
-
-    def add(grant: lockstep.Grant) -> None:
-        nonlocal added
-        begin = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
-        grant.check()
-        value = int(counter.read_text())
-        time.sleep(0.002)
-        while Path(folder, f"pause-{value}").exists():
-            time.sleep(0.01)
-        end = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
-        grant.check()
-        with counter.open("r+") as file:
-            file.write(f"{value + 1:04}")
-        added += 1
-        print("held", grant.token, grant.floor, begin, end)
-
-    async def add_in_task() -> None:
-        async with request as grant:
-            add(grant)
-
-    print("ready")
-    input()
-    while added < 50:
-        with suppress(lockstep.LockLost):
-            if int(number) % 2:
-                asyncio.run(add_in_task())
-            else:
-                with request as grant:
-                    add(grant)
+clients: dict[str, lockstep.Client] = {}
+calls: dict[str, Call] = {}
 
 
-def hold(path: str, ttl: str) -> None:
-    """Holds a lock until a line arrives."""
+class Call:
+    """One request. Each `op_` method implements an operation, and returns its result."""
 
-    def on_lost(loss: lockstep.LockLost) -> None:
-        now, left = time.time(), grant.remaining()
-        print("lost", loss.reason, int(now * 1000), int(left * 1000))
+    task: asyncio.Task[None]
+    grant: lockstep.Grant
 
-    with lockstep.lock(path, ttl=float(ttl), margin=float(ttl) / 4, value="mine", on_lost=on_lost) as grant:
-        print("holds", grant.token)
-        input()
-    print("released")
+    def __init__(self, line: str) -> None:
+        self.id, self.op, *words = line.split()
+        self.paths = [word for word in words if word.startswith("/")]
+        self.args = dict(word.partition("=")[::2] for word in words if not word.startswith("/"))
+        # Jobs to run inside this call's block, followed by None to leave it.
+        self.jobs: asyncio.Queue[Callable[[], object] | None] = asyncio.Queue()
+        self.thread_jobs: SimpleQueue[Callable[[], object] | None] = SimpleQueue()
 
+    @property
+    def client(self) -> lockstep.Client:
+        return clients[self.args["client"]]
 
-def wait(path: str, timeout: str) -> None:
-    """Waits for a lock as long as a node serves the request."""
-    lockstep.Client(timeout=float(timeout)).lock(path).acquire().release()
+    @property
+    def target(self) -> Call:
+        return calls[self.args["call"]]
 
+    def emit(self, event: str) -> None:
+        os.write(1, f"{self.id} {' '.join(event.split())}\n".encode())
 
-def queue(path: str) -> None:
-    """Waits ten times at once for a lock."""
-    work = lockstep.lock(path, ttl=4)(lambda _: lockstep.current_grant().check())
-    with ThreadPoolExecutor(10) as pool:
-        list(pool.map(work, range(10)))
+    def emit_error(self, error: Exception) -> None:
+        kind = "Rejected" if isinstance(error, ValueError) else type(error).__name__
+        self.emit(f"error {kind} {getattr(error, 'reason', '')}: {error}")
 
+    def options(self, **types: Callable[[str], object]) -> dict[str, Any]:
+        return {name: parse(self.args[name]) for name, parse in types.items() if name in self.args}
 
-def churn(path: str) -> None:
-    """Takes locks in many ways and gives up many requests. Then it keeps its session until a line arrives."""
-    inside = 0
+    def start(self) -> None:
+        outer = calls.get(self.args.get("within", ""))
+        if "blocking" not in self.args:
+            self.task = asyncio.create_task(self.run())
+        elif outer and "blocking" in outer.args:
+            del self.args["within"]  # the enclosing `with` implies it
+            outer.thread_jobs.put(self.run_blocking)
+        else:
+            threading.Thread(target=self.run_blocking, daemon=True).start()
 
-    async def step(number: int) -> None:
-        nonlocal inside
-        paths = [path + "/a", path + "/b"][: 1 + number % 2]
-        async with lockstep.lock(*paths, hold=600 if number % 3 else None, value="" if number % 5 else "mine"):
-            inside += 1
-            try:
-                await asyncio.sleep(0.002)
-                assert inside == 1
-            finally:
-                inside -= 1
-
-    async def work(impatient: bool) -> None:
-        for number in range(30):
-            with suppress(asyncio.TimeoutError):
-                await asyncio.wait_for(step(number), number / 200 if impatient else None)
-
-    async def main() -> None:
-        await asyncio.gather(*map(work, [False, True] * 4))
-
-    asyncio.run(main())
-    print("done")
-    input()
-
-
-def observe(path: str) -> None:
-    """Prints the leaders of an election."""
-    for leader in lockstep.client.observe(path):
-        print("leader", leader.name if leader else "none")
-
-
-def outage(path: str) -> None:
-    """Holds two locks and watches. Once the service is down, it tries until the circuit breaker has opened and closed again."""
-
-    def attempt() -> str:
-        time.sleep(0.05)
+    async def run(self) -> None:
         try:
-            lockstep.lock(path + "/tried", wait=0, detached=True).acquire().release()
-        except lockstep.Error as error:
-            return error.reason
-        return "granted"
+            result = await getattr(self, "op_" + self.op)()
+            self.emit("ok" if result is None else f"ok {result}")
+        except asyncio.CancelledError:
+            self.emit("error Canceled :")
+        except Exception as error:
+            self.emit_error(error)
 
-    kept, freed = (lockstep.lock(path + name, ttl=120, detached=True).acquire() for name in ("/kept", "/freed"))
-    kinds = (event.kind for event in lockstep.client.watch(path + "/idle", confirm=True))
-    assert "confirmed" in kinds
-    print("ready")
-    assert "unconfirmed" in kinds and "circuit_open" in (attempt() for _ in range(3))
-    patient = ThreadPoolExecutor().submit(lambda: lockstep.lock(path + "/freed").acquire().release())
-    freed.release()
-    print("open")
-    while attempt() != "granted":
-        pass
-    patient.result()
-    kept.check()
-    assert "confirmed" in kinds
-    print("closed")
-
-
-def share(path: str, count: str) -> None:
-    """Begins 30 equal watches while the value counts up. Then it reads one after the other, so that the buffers of most overflow."""
-    watches = []
-    for _ in range(30):
-        watches.append(lockstep.client.watch(path))
-        next(watches[-1])
-    print("ready")
-    for watch in watches:
-        values = (int(event.value.data) for event in watch if event.value.data)
-        for expected in range(next(values) + 1, int(count) + 1):
-            assert next(values) == expected
-    print("complete")
-    input()
-
-
-def pairs(path: str) -> None:
-    """Takes and frees a lock as often as each line says."""
-    for line in sys.stdin:
-        for _ in range(int(line)):
-            with lockstep.lock(path):
-                pass
-        print("done")
-
-
-def find(cases: str) -> None:
-    """Prints the configuration of each case."""
-    for case in json.loads(Path(cases).read_bytes()):
-        os.environ.update(case["env"])
-        os.chdir(case["dir"])
+    def run_blocking(self) -> None:
         try:
-            config = dataclasses.asdict(lockstep.Client(**case["options"]).config)
-            print(json.dumps({name.replace("_", ""): value for name, value in config.items()}))
-        except lockstep.ConfigError as error:
-            print(json.dumps({"error": str(error)}))
+            with self.request() as grant:
+                self.report_held(grant)
+                while job := self.thread_jobs.get():
+                    job()
+            self.emit("ok")
+        except Exception as error:
+            self.emit_error(error)
+
+    def request(self) -> lockstep.Lock:
+        options = self.options(wait=float, hold=float, permits=int, of=int, within=lambda id: calls[id].grant)
+        if self.op == "drop":
+            options["margin"] = 0.1
+        elif "hold" not in options:
+            options["margin"] = float(calls[self.args["client"]].args["ttl"]) * 2 / 5
+        return self.client.lock(
+            *self.paths, shared="shared" in self.args, reentrant="reentrant" in self.args, on_lost=self.report_lost, **options
+        )
+
+    def report_held(self, grant: lockstep.Grant) -> None:
+        self.grant = grant
+        self.emit(f"held {grant.token} {grant.floor}")
+
+    def report_lost(self, loss: lockstep.LockLost) -> None:
+        self.emit(f"lost {loss}")
+
+    async def work(self, grant: lockstep.Grant) -> None:
+        self.report_held(grant)
+        while True:
+            with suppress(asyncio.CancelledError):  # only `release` stops the work
+                if not (job := await self.jobs.get()):
+                    return
+                job()
+
+    async def block(self, lock: lockstep.Lock) -> None:
+        async with lock as grant:
+            await self.work(grant)
+
+    async def op_open(self) -> None:
+        clients[self.id] = lockstep.Client(**self.options(ttl=float, timeout=float, label=str))
+
+    async def op_close(self) -> None:
+        await self.client.close_async()
+
+    async def op_forget(self) -> None:
+        del clients[self.args["client"]]
+
+    async def op_lock(self) -> None:
+        await self.block(self.request())
+
+    async def op_acquire(self) -> None:
+        grant = await self.request().acquire_async()
+        await self.work(grant)
+        await grant.release_async()
+
+    async def op_elect(self) -> None:
+        await self.block(self.client.elect(self.paths[0], self.args["name"], on_lost=self.report_lost))
+
+    async def op_adopt(self) -> None:
+        await self.block(self.client.adopt(self.args["secret"], on_lost=self.report_lost))
+
+    async def op_drop(self) -> None:
+        with ThreadPoolExecutor() as pool:  # the acquiring thread exits, too
+            await asyncio.wrap_future(pool.submit(lambda: self.request().acquire().token))
+
+    async def op_release(self) -> None:
+        self.target.jobs.put_nowait(None)
+        self.target.thread_jobs.put(None)
+
+    async def op_cancel(self) -> None:
+        if not hasattr(self.target, "grant"):
+            self.target.task.cancel()
+
+    async def op_check(self) -> None:
+        self.target.grant.check()
+
+    async def op_extend(self) -> None:
+        await self.target.grant.extend_async(float(self.args["hold"]))
+
+    async def op_write(self) -> int:
+        return await self.target.grant.set_value_async(self.args["value"])
+
+    async def op_set(self) -> int:
+        return await self.client.set_value_async(self.paths[0], self.args["value"], **self.options(if_version=int))
+
+    async def op_get(self) -> str:
+        return (await self.client.get_value_async(self.paths[0])).data.decode()
+
+    async def op_lease(self) -> str:
+        return (await self.client.acquire_lease_async(self.paths[0], **self.options(ttl=float, wait=float))).secret
+
+    async def op_once(self) -> int:
+        return int(await self.client.once_async(self.paths[0], self.args["run"], self.work, retry="retry" in self.args))
+
+    async def op_allow(self) -> int:
+        return int(await self.client.rate_limiter(self.paths[0], **self.options(limit=int, window=float)).allow_async())
+
+    async def op_watch(self) -> None:
+        with self.client.watch(self.paths[0], recursive=True, confirm="confirm" in self.args) as events:
+            async for event in events:
+                if event.kind in ("reset", "current", "confirmed", "unconfirmed"):
+                    self.emit(event.kind)
+                elif event.kind in ("listed", "value_set") and event.value.data:
+                    self.emit(f"value {event.path} {event.value.data.decode()}")
+                    if "step" in self.args:
+                        await self.jobs.get()
+
+    async def op_observe(self) -> None:
+        with self.client.observe(self.paths[0]) as leaders:
+            async for leader in leaders:
+                self.emit(f"leader {leader.name if leader else 'none'}")
+
+    async def op_gc(self) -> None:
+        gc.collect()
+
+    async def op_sync(self) -> None:
+        """Has nothing to wait for: tasks start in order."""
+
+    async def op_stall(self) -> None:
+        threading.Event().wait(float(self.args["time"]))
+
+    async def op_files(self) -> int:
+        return len(os.listdir("/dev/fd"))
 
 
-try:
-    globals()[sys.argv[1]](*sys.argv[2:])
-except lockstep.Error as failure:
-    sys.exit(f"failed {type(failure).__name__} {failure}")
+async def main() -> None:
+    while line := await asyncio.to_thread(sys.stdin.buffer.readline):
+        call = Call(line.decode())
+        calls[call.id] = call
+        if "context" in call.args:
+            calls[call.args["context"]].jobs.put_nowait(call.start)
+        else:
+            call.start()
+    os._exit(0)
+
+
+logging.basicConfig(level=logging.DEBUG, format="log %(message)s")
+asyncio.run(main())

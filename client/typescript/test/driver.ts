@@ -1,155 +1,153 @@
-// The processes of e2e/clients_*_test.go. client/python/tests/driver.py does the same.
+// The TypeScript driver of the conformance suite. e2e/conformance/README.md describes the protocol.
 
-import assert from "node:assert";
-import { once } from "node:events";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { setTimeout as sleep } from "node:timers/promises";
-import { Client, client, ConfigError, lock, LockstepError, lossIn } from "lockstep-client";
+import { AsyncResource } from "node:async_hooks";
+import { readdirSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { Client, type Grant, type LockOptions } from "lockstep-client";
 
-async function line() {
-  await once(process.stdin, "data");
-  process.stdin.destroy();
+const BUILTIN_ERRORS: Record<string, string> = { AbortError: "Canceled", RangeError: "Rejected", TypeError: "Rejected" };
+
+const clients = new Map<string, Client>();
+const calls = new Map<string, Call>();
+const print = (line: string) => console.log(line.replace(/\s+/g, " ").trim());
+const log = (message: string) => print(`log ${message}`);
+
+class Call {
+  readonly id: string;
+  readonly op: string;
+  readonly paths: string[];
+  readonly args: Record<string, string>;
+  readonly canceler = new AbortController();
+  grant!: Grant;
+  /** The async context of the work. */
+  context!: AsyncResource;
+  #releases = 0;
+  #wake = () => {};
+
+  constructor(line: string) {
+    const words = line.split(" ");
+    [this.id, this.op] = words.splice(0, 2);
+    this.paths = words.filter((word) => word.startsWith("/"));
+    this.args = Object.fromEntries(words.filter((word) => !word.startsWith("/")).map((word) => word.split(/=(.*)/)));
+  }
+
+  get client(): Client {
+    return clients.get(this.args.client)!;
+  }
+
+  get target(): Call {
+    return calls.get(this.args.call)!;
+  }
+
+  get options(): LockOptions {
+    return {
+      waitMs: this.ms("wait"),
+      holdMs: this.ms("hold"),
+      marginMs: "hold" in this.args ? undefined : (calls.get(this.args.client)!.ms("ttl")! * 2) / 5,
+      permits: this.number("permits"),
+      of: this.number("of"),
+      shared: "shared" in this.args,
+      reentrant: "reentrant" in this.args,
+      within: calls.get(this.args.within)?.grant,
+      signal: this.canceler.signal,
+    };
+  }
+
+  number = (name: string) => (name in this.args ? Number(this.args[name]) : undefined);
+  ms = (name: string) => (name in this.args ? Math.round(Number(this.args[name]) * 1000) : undefined);
+  emit = (event: string) => print(`${this.id} ${event}`);
+
+  run = async () => {
+    try {
+      this.emit(`ok ${(await operations[this.op](this)) ?? ""}`);
+    } catch (error: any) {
+      const kind = BUILTIN_ERRORS[error.name] ?? error.name.replace(/Error$/, "");
+      this.emit(`error ${kind} ${error.reason ?? ""}: ${error.message}`);
+    }
+  };
+
+  work = async (grant: Grant) => {
+    this.grant = grant;
+    this.context = new AsyncResource("work");
+    this.emit(`held ${grant.token} ${grant.floor}`);
+    const reportLost = () => this.emit(`lost ${grant.signal.reason.message}`);
+    if (grant.signal.aborted) reportLost();
+    else grant.signal.onabort = reportLost;
+    await this.released();
+    grant.signal.onabort = null;
+  };
+
+  release(): void {
+    this.#releases++;
+    this.#wake();
+  }
+
+  async released(): Promise<void> {
+    if (!this.#releases) await new Promise<void>((resolve) => (this.#wake = resolve));
+    this.#releases--;
+  }
 }
 
-const roles: Record<string, (...args: string[]) => Promise<void>> = {
-  /** Adds 50 to a counter. */
-  async count(folder) {
-    console.log("ready");
-    await line();
-    for (let added = 0; added < 50; ) {
-      try {
-        await using grant = await lock("/counter", { ttlMs: 6000, marginMs: 2000 });
-        const begin = process.hrtime.bigint();
-        grant.check();
-        const value = Number(readFileSync(`${folder}/counter`, "utf8"));
-        await sleep(2);
-        while (existsSync(`${folder}/pause-${value}`)) await sleep(10);
-        const end = process.hrtime.bigint();
-        grant.check();
-        writeFileSync(`${folder}/counter`, String(value + 1).padStart(4, "0"), { flag: "r+" });
-        added++;
-        console.log(`held ${grant.token} ${grant.floor} ${begin} ${end}`);
-      } catch (error) {
-        if (!lossIn(error)) throw error;
+const operations: Record<string, (call: Call) => unknown> = {
+  open({ id, args, ms }) {
+    const logger = { debug: log, info: log, warn: log };
+    clients.set(id, new Client({ ttlMs: ms("ttl"), timeoutMs: ms("timeout"), label: args.label, logger }));
+  },
+  close: ({ client }) => client.close(),
+  forget: ({ args }) => void clients.delete(args.client),
+
+  lock: ({ client, paths, options, work }) => client.lock(paths, options, work),
+  async acquire({ client, paths, options, work }) {
+    const grant = await client.lock(paths, options);
+    await work(grant);
+    await grant.release();
+  },
+  elect: ({ client, paths, args, work }) => client.elect(paths[0], args.name, work),
+  adopt: ({ client, args, work }) => client.adopt(args.secret, work),
+  drop: async ({ client, paths }) => void (await client.lock(paths, { marginMs: 100 })),
+
+  release: ({ target }) => target.release(),
+  cancel: ({ target }) => target.canceler.abort(),
+  check: ({ target }) => target.grant.check(),
+  extend: ({ target, ms }) => target.grant.extend(ms("hold")!),
+  write: ({ target, args }) => target.grant.setValue(args.value),
+
+  set: ({ client, paths, args }) => client.setValue(paths[0], args.value, args.if_version ? { ifVersion: BigInt(args.if_version) } : {}),
+  get: async ({ client, paths }) => (await client.getValue(paths[0])).text,
+  async lease({ client, paths, ms, canceler: { signal } }) {
+    return (await client.acquireLease(paths, { ttlMs: ms("ttl")!, waitMs: ms("wait"), signal })).secret;
+  },
+  once: ({ client, paths, args, work }) => client.once(paths[0], args.run, { retry: "retry" in args }, work).then(Number),
+  async allow({ client, paths, number, ms }) {
+    return Number(await client.rateLimiter(paths[0], { limit: number("limit")!, windowMs: ms("window")! }).allow());
+  },
+
+  async watch(call) {
+    const options = { recursive: true, confirm: "confirm" in call.args, signal: call.canceler.signal };
+    for await (const { kind, path, value } of call.client.watch(call.paths[0], options)) {
+      if (["reset", "current", "confirmed", "unconfirmed"].includes(kind)) {
+        call.emit(kind);
+      } else if (["listed", "value_set"].includes(kind) && value.text) {
+        call.emit(`value ${path} ${value.text}`);
+        if ("step" in call.args) await call.released();
       }
     }
   },
-
-  /** Holds a lock until a line arrives. */
-  async hold(path, ttl) {
-    client.closeOnSignals();
-    {
-      await using grant = await lock(path, { ttlMs: Number(ttl) * 1000, marginMs: Number(ttl) * 250, value: "mine" });
-      grant.signal.onabort = () => console.log(`lost ${grant.signal.reason.reason} ${Date.now()} ${Math.floor(grant.remainingMs())}`);
-      console.log(`holds ${grant.token}`);
-      await line();
-    }
-    console.log("released");
+  async observe({ client, paths, emit, canceler: { signal } }) {
+    for await (const leader of client.observe(paths[0], { signal })) emit(`leader ${leader?.name ?? "none"}`);
   },
 
-  /** Waits for a lock as long as a node serves the request. */
-  async wait(path, timeout) {
-    await using _ = await new Client({ timeoutMs: Number(timeout) * 1000 }).lock(path);
-  },
-
-  /** Waits ten times at once for a lock. */
-  async queue(path) {
-    await Promise.all(Array.from({ length: 10 }, () => lock(path, { ttlMs: 4000 }, (grant) => grant.check())));
-  },
-
-  /** Takes locks in many ways and gives up many requests. Then it keeps its session until a line arrives. */
-  async churn(path) {
-    let inside = 0;
-    async function step() {
-      inside++;
-      await sleep(2);
-      assert.equal(inside--, 1);
-    }
-    async function work(_: unknown, worker: number) {
-      for (let i = 0; i < 30; i++) {
-        const signal = worker % 2 ? AbortSignal.timeout(i * 5) : undefined;
-        const options = { holdMs: i % 3 ? 600_000 : undefined, value: i % 5 ? "" : "mine", signal };
-        await lock([`${path}/a`, `${path}/b`].slice(0, 1 + (i % 2)), options, step).catch((error) => assert.equal(error, signal?.reason));
-      }
-    }
-    await Promise.all(Array.from({ length: 8 }, work));
-    console.log("done");
-    await line();
-  },
-
-  /** Prints the leaders of an election. */
-  async observe(path) {
-    for await (const leader of client.observe(path)) console.log(`leader ${leader?.name ?? "none"}`);
-  },
-
-  /** Holds two locks and watches. Once the service is down, it tries until the circuit breaker has opened and closed again. */
-  async outage(path) {
-    async function attempt() {
-      await sleep(50);
-      return lock(`${path}/tried`, { waitMs: 0 }, () => "granted").catch((error) => error.reason);
-    }
-    const events = client.watch(`${path}/idle`, { confirm: true });
-    async function until(kind: string) {
-      while ((await events.next()).value?.kind !== kind);
-    }
-    await using kept = await lock(`${path}/kept`, { ttlMs: 120_000 });
-    const freed = await lock(`${path}/freed`, { ttlMs: 120_000 });
-    await until("confirmed");
-    console.log("ready");
-    await until("unconfirmed");
-    assert([await attempt(), await attempt(), await attempt()].includes("circuit_open"));
-    const patient = lock(`${path}/freed`, () => {});
-    await freed.release();
-    console.log("open");
-    while ((await attempt()) !== "granted");
-    await patient;
-    kept.check();
-    await until("confirmed");
-    console.log("closed");
-  },
-
-  /** Begins 30 equal watches while the value counts up. Then it reads one after the other, so that the buffers of most overflow. */
-  async share(path, count) {
-    const watches = Array.from({ length: 30 }, () => client.watch(path));
-    for (const watch of watches) await watch.next();
-    console.log("ready");
-    for (const watch of watches) {
-      const next = async () => Number(Buffer.from((await watch.next()).value!.value.data).toString());
-      const listed = await next();
-      await watch.next(); // "current"
-      for (let expected = listed + 1; expected <= Number(count); expected++) assert.equal(await next(), expected);
-    }
-    console.log("complete");
-    await line();
-  },
-
-  /** Takes and frees a lock as often as each line says. */
-  async pairs(path) {
-    for await (const count of process.stdin) {
-      for (let i = Number(String(count)); i > 0; i--) await lock(path, () => {});
-      console.log("done");
-    }
-  },
-
-  /** Prints the configuration of each case. */
-  async find(cases) {
-    for (const { env, dir, options } of JSON.parse(readFileSync(cases, "utf8"))) {
-      Object.assign(process.env, env);
-      process.chdir(dir);
-      try {
-        console.log(JSON.stringify(new Client(options).config));
-      } catch (error) {
-        if (!(error instanceof ConfigError)) throw error;
-        console.log(JSON.stringify({ error: error.message }));
-      }
-    }
-  },
+  gc: () => gc!(),
+  sync: () => nextTurn(),
+  stall: ({ ms }) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms("time")),
+  files: () => readdirSync("/dev/fd").length,
 };
 
-try {
-  await roles[process.argv[2]](...process.argv.slice(3));
-} catch (error) {
-  if (!(error instanceof LockstepError)) throw error;
-  console.log(`failed ${error.name} ${error.message}`);
-  process.exitCode = 1;
+for await (const line of createInterface(process.stdin)) {
+  const call = new Call(line);
+  calls.set(call.id, call);
+  if (call.args.context) void calls.get(call.args.context)!.context.runInAsyncScope(call.run);
+  else void call.run();
 }
+process.exit();

@@ -1,0 +1,111 @@
+"""The processes of e2e/clients_*_test.go. client/typescript/test/app.ts does the same."""
+
+import asyncio
+import dataclasses
+import json
+import os
+import sys
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import lockstep
+
+
+def count(folder: str, number: str) -> None:
+    """Adds 50 to a counter. Every second process uses asyncio."""
+    counter, added = Path(folder, "counter"), 0
+    request = lockstep.Client(ttl=6).lock("/counter", margin=2)
+
+    def add(grant: lockstep.Grant) -> None:
+        nonlocal added
+        begin = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+        grant.check()
+        value = int(counter.read_text())
+        time.sleep(0.002)
+        while Path(folder, f"pause-{value}").exists():
+            time.sleep(0.01)
+        end = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+        grant.check()
+        with counter.open("r+") as file:
+            file.write(f"{value + 1:04}")
+        added += 1
+        print("held", grant.token, grant.floor, begin, end)
+
+    async def add_in_task() -> None:
+        async with request as grant:
+            add(grant)
+
+    print("ready")
+    input()
+    while added < 50:
+        with suppress(lockstep.LockLost):
+            if int(number) % 2:
+                asyncio.run(add_in_task())
+            else:
+                with request as grant:
+                    add(grant)
+
+
+def hold(path: str, ttl: str) -> None:
+    """Holds a lock until a line arrives."""
+    client = lockstep.Client(ttl=float(ttl))
+    with client.lock(path, margin=float(ttl) / 4, value="mine", on_lost=lambda loss: print("lost", loss.reason)) as grant:
+        print("holds", grant.token)
+        input()
+    print("released")
+
+
+def churn(path: str) -> None:
+    """Takes locks in many ways and gives up many requests. Then it keeps its session until a line arrives."""
+    inside = 0
+
+    async def step(number: int) -> None:
+        nonlocal inside
+        paths = [path + "/a", path + "/b"][: 1 + number % 2]
+        async with lockstep.lock(*paths, hold=600 if number % 3 else None, value="" if number % 5 else "mine"):
+            inside += 1
+            try:
+                await asyncio.sleep(0.002)
+                assert inside == 1
+            finally:
+                inside -= 1
+
+    async def work(impatient: bool) -> None:
+        for number in range(30):
+            with suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(step(number), number / 200 if impatient else None)
+
+    async def main() -> None:
+        await asyncio.gather(*map(work, [False, True] * 4))
+
+    asyncio.run(main())
+    print("done")
+    input()
+
+
+def pairs(path: str) -> None:
+    """Takes and frees a lock as often as each line says."""
+    for line in sys.stdin:
+        for _ in range(int(line)):
+            with lockstep.lock(path):
+                pass
+        print("done")
+
+
+def find(cases: str) -> None:
+    """Prints the configuration of each case."""
+    for case in json.loads(Path(cases).read_bytes()):
+        os.environ.update(case["env"])
+        os.chdir(case["dir"])
+        try:
+            config = dataclasses.asdict(lockstep.Client(**case["options"]).config)
+            print(json.dumps({name.replace("_", ""): value for name, value in config.items()}))
+        except lockstep.ConfigError as error:
+            print(json.dumps({"error": str(error)}))
+
+
+try:
+    globals()[sys.argv[1]](*sys.argv[2:])
+except lockstep.Error as failure:
+    sys.exit(f"failed {type(failure).__name__} {failure}")

@@ -1,0 +1,101 @@
+// The processes of e2e/clients_*_test.go. client/python/tests/app.py does the same.
+
+import assert from "node:assert";
+import { once } from "node:events";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Client, ConfigError, lock, LockstepError, lossIn } from "lockstep-client";
+
+async function line() {
+  await once(process.stdin, "data");
+  process.stdin.destroy();
+}
+
+const roles: Record<string, (...args: string[]) => Promise<void>> = {
+  /** Adds 50 to a counter. */
+  async count(folder) {
+    const client = new Client({ ttlMs: 6000 });
+    console.log("ready");
+    await line();
+    for (let added = 0; added < 50; ) {
+      try {
+        await using grant = await client.lock("/counter", { marginMs: 2000 });
+        const begin = process.hrtime.bigint();
+        grant.check();
+        const value = Number(readFileSync(`${folder}/counter`, "utf8"));
+        await sleep(2);
+        while (existsSync(`${folder}/pause-${value}`)) await sleep(10);
+        const end = process.hrtime.bigint();
+        grant.check();
+        writeFileSync(`${folder}/counter`, String(value + 1).padStart(4, "0"), { flag: "r+" });
+        added++;
+        console.log(`held ${grant.token} ${grant.floor} ${begin} ${end}`);
+      } catch (error) {
+        if (!lossIn(error)) throw error;
+      }
+    }
+  },
+
+  /** Holds a lock until a line arrives. */
+  async hold(path, ttl) {
+    const client = new Client({ ttlMs: Number(ttl) * 1000 });
+    client.closeOnSignals();
+    {
+      await using grant = await client.lock(path, { marginMs: Number(ttl) * 250, value: "mine" });
+      grant.signal.onabort = () => console.log(`lost ${grant.signal.reason.reason}`);
+      console.log(`holds ${grant.token}`);
+      await line();
+    }
+    console.log("released");
+  },
+
+  /** Takes locks in many ways and gives up many requests. Then it keeps its session until a line arrives. */
+  async churn(path) {
+    let inside = 0;
+    async function step() {
+      inside++;
+      await sleep(2);
+      assert.equal(inside--, 1);
+    }
+    async function work(_: unknown, worker: number) {
+      for (let i = 0; i < 30; i++) {
+        const signal = worker % 2 ? AbortSignal.timeout(i * 5) : undefined;
+        const options = { holdMs: i % 3 ? 600_000 : undefined, value: i % 5 ? "" : "mine", signal };
+        await lock([`${path}/a`, `${path}/b`].slice(0, 1 + (i % 2)), options, step).catch((error) => assert.equal(error, signal?.reason));
+      }
+    }
+    await Promise.all(Array.from({ length: 8 }, work));
+    console.log("done");
+    await line();
+  },
+
+  /** Takes and frees a lock as often as each line says. */
+  async pairs(path) {
+    for await (const count of process.stdin) {
+      for (let i = Number(String(count)); i > 0; i--) await lock(path, () => {});
+      console.log("done");
+    }
+  },
+
+  /** Prints the configuration of each case. */
+  async find(cases) {
+    for (const { env, dir, options } of JSON.parse(readFileSync(cases, "utf8"))) {
+      Object.assign(process.env, env);
+      process.chdir(dir);
+      try {
+        console.log(JSON.stringify(new Client(options).config));
+      } catch (error) {
+        if (!(error instanceof ConfigError)) throw error;
+        console.log(JSON.stringify({ error: error.message }));
+      }
+    }
+  },
+};
+
+try {
+  await roles[process.argv[2]](...process.argv.slice(3));
+} catch (error) {
+  if (!(error instanceof LockstepError)) throw error;
+  console.log(`failed ${error.name} ${error.message}`);
+  process.exitCode = 1;
+}

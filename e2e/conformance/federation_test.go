@@ -1,0 +1,282 @@
+//go:build unix
+
+package conformance
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/api/routes"
+	"lockstep/client/admin/federation"
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+const generousRate = "limit=1000 window=0.1"
+
+// runFederated runs a scenario on the clusters a, b and c. Clients are configured with a only.
+func runFederated(t *testing.T, body func(*scenario, harness.Federation)) {
+	t.Helper()
+	testenv.Slow(t, "starts three clusters")
+	eachLanguage(t, func(s *scenario) {
+		f := harness.StartFederation(s.T, harness.Options{Nodes: 1}, "a", "b", "c")
+		s.use(f["a"])
+		body(s, f)
+	})
+}
+
+func (s *scenario) move(prefix, to string) { s.cli("routes move " + prefix + " --to " + to) }
+
+// abandonMove leaves a move unfinished at a phase.
+func (s *scenario) abandonMove(prefix, to string, phase federation.Phase) {
+	mover := s.cluster.Client(s.T)
+	options := federation.MoveOptions{Progress: func(step federation.Step) {
+		if step.Phase == phase {
+			_ = mover.Close()
+		}
+	}}
+	require.Error(s, federation.New(mover).Move(s.Context(), routes.Range{Prefix: prefix}, to, options))
+}
+
+func (s *scenario) freeze(c *harness.Cluster) (thaw func()) {
+	c.Nodes[0].Process.Signal(s.T, syscall.SIGSTOP)
+	return func() {
+		c.Nodes[0].Process.Signal(s.T, syscall.SIGCONT)
+		c.WaitLeader(s.T)
+	}
+}
+
+// complete makes a call that must succeed, and releases its lock if it acquires one.
+func (c Client) complete(format string, args ...any) string {
+	c.t.Helper()
+	call := c.Start(format, args...)
+	call.Send("release")
+	event := call.Next()
+	if strings.HasPrefix(event, "held ") {
+		event = call.Next()
+	}
+	require.Regexp(c.t, "^ok", event, call.request)
+	return event
+}
+
+func (c Client) redirects() int { return strings.Count(c.Log(), " has moved") }
+
+// Each call is the first one after a move.
+func TestCallsAreRedirectedOnce(t *testing.T) {
+	runFederated(t, func(s *scenario, _ harness.Federation) {
+		c := s.open("")
+		for i, step := range []struct{ request, want string }{
+			{"lock /calls/a /calls/b wait=0", "ok"},
+			{"set /calls/a value=kept", "ok"},
+			{"get /calls/a", "ok kept"},
+			{"allow /calls/rate " + generousRate, "ok 1"},
+			{"once /calls/job run=a", "ok 1"},
+			{"once /calls/job run=a", "ok 0"},
+			{"elect /calls/leader name=a", "ok"},
+		} {
+			s.move("/calls", []string{"b", "c", "a"}[i%3])
+			before := c.redirects()
+			require.Contains(s, c.complete("%s", step.request), step.want)
+			c.complete("lock /calls/a wait=0")
+			require.LessOrEqual(s, c.redirects(), before+1)
+		}
+		require.Positive(s, c.redirects())
+		secret, worker := c.Do("lease /calls/a ttl=60"), s.open("")
+		worker.complete("adopt secret=%s", secret)
+		s.awaitUnused("/calls/a")
+		worker.Start("adopt secret=%s", secret).Expect("error LockLost")
+		worker.Start("adopt secret=x%s", secret).Expect("error LockLost")
+	})
+}
+
+// A client that computed another slot than the server would be redirected.
+func TestSlotsMatchTheServer(t *testing.T) {
+	runFederated(t, func(s *scenario, _ harness.Federation) {
+		s.cli("routes spread /slots --yes")
+		s.cli("routes balance /slots")
+		c := s.open("")
+		rng, parts := rand.New(rand.NewPCG(1, 0)), strings.Fields("{ { } } x/x a b % 2 ä 🔒")
+		for range 500 {
+			key := make([]string, 1+rng.IntN(8))
+			for i := range key {
+				key[i] = parts[rng.IntN(len(parts))]
+			}
+			c.Do("get /slots/%s", strings.Join(key, ""))
+		}
+		for i := range 10 {
+			c.complete("lock /slots/%d /slots/items{%[1]d} wait=0", i)
+		}
+		require.LessOrEqual(s, c.redirects(), 1)
+		c.Start("lock /slots/1 /slots/2").Expect("error Rejected cross_shard")
+		c.Start("lock /slots").Expect("error Rejected spread")
+	})
+}
+
+func TestNestingAcrossClustersNeedsALimit(t *testing.T) {
+	runFederated(t, func(s *scenario, _ harness.Federation) {
+		s.move("/inner", "b")
+		c := s.open("")
+		c.Start("lock /outer /inner").Expect("error Rejected cross_shard")
+		outer := c.Hold("lock /outer")
+		c.Start("lock /inner within=%s", outer).Expect("error Rejected cross_shard")
+		inner := c.Hold("lock /inner wait=30 within=%s", outer)
+		c.complete("lock /inner/x wait=30 within=%s", inner)
+		c.complete("lock /outer/x wait=30 within=%s", inner)
+		inner.Release()
+		s.move("/inner", "a")
+		c.complete("lock /inner within=%s", outer) // with a stale routing table
+	})
+}
+
+func TestMoveCountsAsWaiting(t *testing.T) {
+	runFederated(t, func(s *scenario, _ harness.Federation) {
+		c := s.open("timeout=30")
+		for i, phase := range []federation.Phase{federation.PhaseDraining, federation.PhaseGiven} {
+			to := []string{"b", "a"}[i]
+			c.complete("lock /moving/a wait=0")
+			s.abandonMove("/moving", to, phase)
+			try, allow := c.Start("lock /moving/a wait=0"), c.Start("allow /moving/rate %s", generousRate)
+			unlimited, limited := c.Start("lock /moving/b"), c.Start("lock /moving/c wait=60")
+			write, read := c.Start("set /moving/d value=v"), c.Start("get /moving/a")
+			c.Start("lock /moving/e wait=1").Expect("error NotAcquired moving")
+			try.Expect("error Unavailable moving")
+			allow.Expect("error Unavailable moving")
+			s.move("/moving", to)
+			unlimited.Held().Release()
+			limited.Held().Release()
+			write.Expect("ok")
+			read.Expect("ok")
+		}
+	})
+}
+
+// awaitValues reads a watch until n paths have the value.
+func awaitValues(watch *Call, value string, n int) {
+	for seen := map[string]bool{}; len(seen) < n; {
+		event := watch.Next()
+		if event == "reset" {
+			clear(seen)
+		} else if strings.HasSuffix(event, " "+value) {
+			seen[event] = true
+		}
+	}
+}
+
+func TestWatchCoversAllClusters(t *testing.T) {
+	runFederated(t, func(s *scenario, f harness.Federation) {
+		const paths = 10
+		c := s.open("")
+		all, namespace, one := c.Start("watch / confirm"), c.Start("watch /watched"), c.Start("watch /watched/7")
+		for round, change := range []string{"move /watched --to b", "spread /watched --yes", "balance /watched", "move /watched --to c"} {
+			s.cli("routes " + change)
+			value := fmt.Sprint("round", round)
+			for i := range paths {
+				c.Do("set /watched/%d value=%s", i, value)
+			}
+			awaitValues(namespace, value, paths)
+			awaitValues(one, value, 1)
+			awaitValues(all, value, paths)
+		}
+		// This client's table has all slots at c, which rejects nothing and lists only its own part.
+		stale := s.open("")
+		stale.Do("get /watched/7")
+		s.cli("routes balance /watched")
+		listing := stale.Start("watch /watched")
+		listing.Expect("reset")
+		for range paths {
+			listing.Expect("value")
+		}
+		s.freeze(f["c"])
+		all.SkipTo("unconfirmed")
+	})
+}
+
+func TestWatchSurvivesAMoveWhileAClusterIsDown(t *testing.T) {
+	runFederated(t, func(s *scenario, f harness.Federation) {
+		s.move("/down", "c")
+		watch := s.open("").Start("watch /")
+		watch.SkipTo("current")
+		f["c"].Nodes[0].Kill(s.T)
+		s.move("/moved", "b")
+		for _, path := range []string{"/stayed", "/moved"} {
+			s.set(path, "new")
+			watch.SkipTo("value " + path + " new")
+		}
+	})
+}
+
+// The former owner is frozen, whether or not the client has ever connected to it.
+func TestStaleRoutingTableHeals(t *testing.T) {
+	runFederated(t, func(s *scenario, f harness.Federation) {
+		for _, calls := range []struct{ before, after string }{
+			{"lock /old/a wait=0", "lock /old/a wait=0"},
+			{"get /old/a", "allow /old/rate " + generousRate},
+			{"get /old/a", "get /old/a"},
+			{"sync", "lock /old/a wait=0"},
+			{"sync", "allow /old/rate " + generousRate},
+			{"sync", "set /old/a value=v"},
+		} {
+			s.move("/old", "b")
+			c := s.open("")
+			c.complete("lock /a wait=0")
+			c.complete("%s", calls.before)
+			s.move("/old", "c")
+			thaw := s.freeze(f["b"])
+			c.complete("%s", calls.after)
+			thaw()
+		}
+	})
+}
+
+func TestFrozenClusterDelaysNoOther(t *testing.T) {
+	runFederated(t, func(s *scenario, f harness.Federation) {
+		s.move("/b", "b")
+		for _, names := range [][2]string{{"a", "b"}, {"b", "a"}} {
+			frozen, healthy := names[0], names[1]
+			busy, idle := s.open(""), s.openCold("")
+			busy.complete("lock /%s/x", frozen)
+			busy.complete("lock /%s/x", healthy)
+			idle.complete("lock /%s/x", frozen) // it has never used the healthy cluster
+			thaw := s.freeze(f[frozen])
+			for round := range 16 { // until well after the circuit breakers have opened
+				for range 8 {
+					busy.Start("lock /%s/flood wait=0", frozen)
+					busy.Start("get /%s/flood", frozen)
+					busy.Start("allow /%s/flood-rate %s", frozen, generousRate)
+				}
+				for _, c := range []Client{busy, idle} {
+					c.complete("lock /%s/x wait=0", healthy)
+					c.Do("set /%s/x value=%d", healthy, round)
+					require.Equal(s, fmt.Sprint(round), c.Do("get /%s/x", healthy))
+					c.complete("adopt secret=%s", c.Do("lease /%s/x ttl=60", healthy))
+					c.Do("allow /%s/rate %s", healthy, generousRate)
+				}
+				time.Sleep(500 * time.Millisecond)
+			}
+			require.Contains(s, busy.Start("lock /%s/y wait=0", frozen).Expect("error Unavailable"), "cluster "+frozen)
+			thaw()
+		}
+	})
+}
+
+func TestStartWhileTheFirstClusterIsDown(t *testing.T) {
+	runFederated(t, func(s *scenario, f harness.Federation) {
+		s.move("/b", "b")
+		file, config := s.TempDir()+"/client.yaml", "default: a\nclusters:\n"
+		for _, name := range []string{"a", "b"} {
+			config += fmt.Sprintf("  %s:\n    endpoints: [%s]\n    ca: %[3]s/ca.pem\n    cert: %[3]s/client.pem\n    key: %[3]s/client-key.pem\n",
+				name, f[name].Nodes[0].Address, f[name].Data+"/client")
+		}
+		require.NoError(s, os.WriteFile(file, []byte(config), 0o600))
+		s.freeze(f["a"])
+		s.openCold("", "LOCKSTEP_DATA=", "LOCKSTEP_CONFIG="+file).complete("lock /b/x")
+		s.openCold("", "LOCKSTEP_ENDPOINTS="+f["a"].Nodes[0].Address+","+f["b"].Nodes[0].Address).complete("lock /b/x")
+	})
+}

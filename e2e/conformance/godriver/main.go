@@ -1,0 +1,132 @@
+// Command godriver is the Go driver of the conformance suite. ../README.md describes the protocol.
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/once"
+)
+
+// maxReleases limits how far `release` requests may run ahead of a stepped watch.
+const maxReleases = 1 << 20
+
+// call is one request.
+type call struct {
+	id, op string
+	paths  []string
+	args   map[string]string
+	// These are the calls that the arguments client, call and within refer to.
+	opener, target, outer *call
+
+	cancel   context.CancelFunc
+	releases chan struct{}
+
+	// The operation sets these before it emits the event that lets other calls use them.
+	client  *client.Client
+	held    holding
+	grant   *client.Grant
+	within  client.LockOption
+	workCtx context.Context
+}
+
+func main() {
+	slog.SetLogLoggerLevel(slog.LevelDebug)
+	calls := map[string]*call{}
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		c := parse(lines.Text())
+		calls[c.id] = c
+		c.opener, c.target, c.outer = calls[c.args["client"]], calls[c.args["call"]], calls[c.args["within"]]
+		ctx := context.Background()
+		if around := calls[c.args["context"]]; around != nil {
+			ctx = context.WithoutCancel(around.workCtx)
+		}
+		ctx, c.cancel = context.WithCancel(ctx)
+		go func() {
+			if result, err := c.run(ctx); err != nil {
+				c.emit("error", classify(err)+":", err)
+			} else {
+				c.emit("ok", result)
+			}
+		}()
+	}
+}
+
+func parse(line string) *call {
+	words := strings.Fields(line)
+	c := &call{id: words[0], op: words[1], args: map[string]string{}, releases: make(chan struct{}, maxReleases)}
+	for _, word := range words[2:] {
+		if strings.HasPrefix(word, "/") {
+			c.paths = append(c.paths, word)
+			continue
+		}
+		name, value, _ := strings.Cut(word, "=")
+		c.args[name] = value
+	}
+	return c
+}
+
+func (c *call) emit(words ...any) {
+	fmt.Println(c.id, strings.Join(strings.Fields(fmt.Sprintln(words...)), " "))
+}
+
+func (c *call) has(name string) bool {
+	_, found := c.args[name]
+	return found
+}
+
+func (c *call) number(name string) int {
+	n, _ := strconv.Atoi(c.args[name]) // 0 if absent
+	return n
+}
+
+func (c *call) duration(name string) time.Duration {
+	d, _ := time.ParseDuration(c.args[name] + "s") // 0 if absent
+	return d
+}
+
+// errorNames translates errors to the protocol's kinds and reasons. The first match wins.
+var errorNames = []struct {
+	err  error
+	name string
+}{
+	{client.ErrLost, "LockLost "},
+	{client.ReasonClosed, "Closed "},
+	{context.Canceled, "Canceled "},
+	{once.ErrUnfinished, "RunRejected unfinished"},
+	{client.ReasonDeadlock, "Deadlock deadlock"},
+	{client.ReasonAdopted, "NotAcquired adopted"},
+	{client.ErrHeld, "NotAcquired held"},
+	{client.ErrTimeout, "NotAcquired timed_out"},
+	{client.ReasonValueChanged, "ValueChanged version"},
+	{client.ReasonSecondChild, "Rejected second_child"},
+	{client.ReasonCrossShard, "Rejected cross_shard"},
+	{client.ReasonSpread, "Rejected spread"},
+	{client.ErrInvalid, "Rejected invalid"},
+	{client.ErrNotPermitted, "Denied "},
+	{client.ReasonLimit, "Exhausted "},
+	{client.ReasonCircuitOpen, "Unavailable circuit_open"},
+	{client.ReasonMoving, "Unavailable moving"},
+	{client.ErrUnavailable, "Unavailable "},
+	{client.ErrOutcomeUnknown, "Unavailable "},
+}
+
+func classify(err error) string {
+	if errors.Is(err, client.ErrTimeout) && errors.Is(err, client.ReasonMoving) {
+		return "NotAcquired moving"
+	}
+	for _, e := range errorNames {
+		if errors.Is(err, e.err) {
+			return e.name
+		}
+	}
+	return "Unknown "
+}

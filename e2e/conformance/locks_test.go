@@ -1,0 +1,202 @@
+//go:build unix
+
+package conformance
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+func TestExclusiveLock(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		first := c.Hold("lock /a")
+		c.Start("lock /a wait=0").Expect("error NotAcquired held")
+		c.Start("lock /a/b wait=0.05").Expect("error NotAcquired timed_out")
+		second := c.Start("acquire /a")
+		s.awaitWaiters("/a", 1)
+		first.Release()
+		first.Send("check").Expect("error LockLost")
+		second.Held().Release()
+		require.LessOrEqual(s, first.Token, second.Floor)
+		require.Less(s, second.Floor, second.Token)
+		s.awaitUnused("/")
+	})
+}
+
+func TestSharedLocksAndSemaphores(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		c.Hold("lock /a shared")
+		c.Hold("lock /a shared wait=0")
+		c.Start("lock /a wait=0").Expect("error NotAcquired")
+		c.Hold("lock /pool permits=2 of=3")
+		c.Hold("lock /pool permits=1 of=3 wait=0")
+		c.Start("lock /pool permits=1 of=3 wait=0").Expect("error NotAcquired")
+	})
+}
+
+func TestMultiLockIsAtomic(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		b := c.Hold("lock /x/b")
+		c.Start("lock /x/a /x/b wait=0.05").Expect("error NotAcquired")
+		require.Empty(s, s.holders("/x/a"))
+		both := c.Start("lock /x/b /x/a")
+		b.Release()
+		both.Held()
+		require.Len(s, s.holders("/x/a"), 1)
+		require.Len(s, s.holders("/x/b"), 1)
+		both.Release()
+		s.awaitUnused("/")
+	})
+}
+
+func TestInvalidRequestsAreRejected(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		for _, request := range []string{"/a//b", "/a wait=-1", "/a hold=0", "/a permits=4 of=3", "/a shared permits=1 of=3"} {
+			c.Start("lock %s", request).Expect("error Rejected")
+		}
+	})
+}
+
+func TestCanceledRequestLeavesNothing(t *testing.T) {
+	run(t, func(s *scenario) {
+		net := s.newNetwork()
+		c, holder := s.open("", net.env...), s.open("").Hold("lock /a")
+		queued, granted := c.Start("lock /a"), c.Start("acquire /a")
+		s.awaitWaiters("/a", 2)
+		queued.Send("cancel")
+		queued.Expect("error Canceled")
+		s.awaitWaiters("/a", 1)
+
+		net.partition() // this cancellation crosses the grant
+		holder.Release()
+		granted.Send("cancel")
+		granted.Expect("error Canceled")
+		net.heal()
+		s.awaitUnused("/")
+	})
+}
+
+func TestDroppedGrantStaysHeld(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		c.Do("drop /a")
+		site := regexp.MustCompile(`/a\b.*driver[/\w]*\.\w+:\d+|driver[/\w]*\.\w+:\d+.*/a\b`)
+		harness.Eventually(s.T, "a warning with the acquisition site", func() bool {
+			c.Do("gc")
+			return site.MatchString(c.Log())
+		})
+		c.Do("forget")
+		c.Do("gc")
+		s.requireStaysHeld("/a")
+	})
+}
+
+func TestHeartbeatsNeedNoHelpFromTheApplication(t *testing.T) {
+	testenv.Slow(t, "outlasts a TTL")
+	run(t, func(s *scenario) {
+		c := s.open("ttl=8")
+		held, forgotten := c.Hold("lock /a"), c.Open(s.T, "ttl=8")
+		forgotten.Do("drop /b")
+		forgotten.Do("forget")
+		c.Do("gc")
+		c.Do("gc")
+		c.Do("stall time=10")
+		held.Release()
+		require.Len(s, s.holders("/b"), 1)
+	})
+}
+
+func TestLongWaitLogsTheHolder(t *testing.T) {
+	testenv.Slow(t, "waits for the warning")
+	run(t, func(s *scenario) {
+		s.open("label=importer").Hold("lock /a")
+		c := s.open("")
+		c.Start("lock /a")
+		harness.Eventually(s.T, "the warning", func() bool { return strings.Contains(c.Log(), "importer") })
+	})
+}
+
+func TestRequestsQueueInCallOrder(t *testing.T) {
+	run(t, func(s *scenario) {
+		net := s.newNetwork()
+		net.partition()
+		c, holder := s.openCold("", net.env...), s.open("").Hold("lock /a")
+		var calls []*Call
+		enqueue := func() {
+			for range 15 {
+				calls = append(calls, c.Start("lock /a"))
+				c.Do("sync")
+			}
+		}
+		enqueue() // while the session is opening
+		net.heal()
+		enqueue()
+		s.awaitWaiters("/a", len(calls))
+		net.partition()
+		enqueue() // these need a retry
+		net.reset()
+		net.heal()
+		enqueue()
+		s.awaitWaiters("/a", len(calls))
+		for _, call := range calls {
+			call.Send("release")
+		}
+		holder.Release()
+		var tokens []uint64
+		for _, call := range calls {
+			tokens = append(tokens, call.Held().Token)
+		}
+		require.IsIncreasing(s, tokens)
+	})
+}
+
+func TestOneSessionAndFewConnections(t *testing.T) {
+	run(t, func(s *scenario) {
+		const maxConnections, watches, leases = 16, 120, 30
+		locks := 1000
+		if testing.Short() {
+			locks = 100
+		}
+		c := s.open("")
+		c.Hold("lock /locks/first hold=900")
+		files := func() int {
+			n, err := strconv.Atoi(c.Do("files"))
+			require.NoError(s, err)
+			return n
+		}
+		before := files()
+		for i := range 2 * locks {
+			c.Start("lock /locks/%d", i%locks)
+		}
+		for range leases {
+			c.Start("lease /locks/first ttl=60 wait=600")
+		}
+		var calls []*Call
+		for i := range watches {
+			calls = append(calls, c.Start("watch /watched/%d", i))
+		}
+		for i, watch := range calls {
+			watch.SkipTo("current")
+			s.set(fmt.Sprint("/watched/", i), i)
+			watch.Expect(fmt.Sprintf("value /watched/%d %[1]d", i))
+		}
+		s.awaitWaiters("/locks", locks+leases)
+		require.LessOrEqual(s, files()-before, maxConnections, "too many connections")
+		holders := s.holders("/locks")
+		for _, h := range holders {
+			require.Equal(s, holders[0].Session, h.Session)
+		}
+	})
+}
