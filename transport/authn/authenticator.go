@@ -57,7 +57,8 @@ func New(deps Deps) *Authenticator {
 		deps.Clock = clockwork.NewRealClock()
 	}
 	return &Authenticator{
-		deps: deps, handshakes: handshakes{clock: deps.Clock}, conns: map[transport.Conn]*Verified{}, gatewayConns: map[*GatewayConn]struct{}{},
+		deps: deps, handshakes: handshakes{clock: deps.Clock, yielding: make(chan struct{}, maxYielding)},
+		conns: map[transport.Conn]*Verified{}, gatewayConns: map[*GatewayConn]struct{}{},
 		rejections: rejections{logger: deps.Logger, clock: deps.Clock}, outdated: outdated{logger: deps.Logger, clock: deps.Clock},
 	}
 }

@@ -34,6 +34,8 @@ const (
 	minHandshakeWait = time.Second
 	// maxWaiting is the Weight of the handshakes of one host that may wait.
 	maxWaiting = maxHandshakes * int64(WeightQUIC)
+	// maxYielding is how many handshakes may start per pass through the scheduler's run queue.
+	maxYielding = 4
 	// overloadThreshold is the number of handshakes at which address validation begins.
 	overloadThreshold = 16
 )
@@ -50,6 +52,8 @@ var errManyHandshakes = errors.New("too many handshakes")
 // others out. The callers of its methods hold mu.
 type handshakes struct {
 	clock clockwork.Clock
+	// yielding has an element for each handshake that is waiting in the run queue; see awaitCPU.
+	yielding chan struct{}
 
 	mu sync.Mutex
 	// Tally counts the handshakes, open the accepted connections, and waiting the handshakes that wait until they may begin.

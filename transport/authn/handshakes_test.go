@@ -331,3 +331,26 @@ func TestHandshakesOfStrangersAreSpread(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, wait)
 }
+
+func TestHandshakeIsRejectedWhileTheRunQueueIsStuck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		auth := New(Deps{})
+		h := &auth.handshakes
+		begin := func() *Incoming {
+			a, err := auth.BeginHandshake(context.WithoutCancel(t.Context()), &net.TCPAddr{IP: net.IPv6loopback}, true /* verified */, WeightTCP)
+			require.NoError(t, err)
+			return a
+		}
+		for range maxYielding {
+			h.yielding <- struct{}{}
+		}
+		rejected := begin()
+		require.ErrorIs(t, rejected.Proceed(nil), errManyHandshakes)
+		rejected.End()
+		require.False(t, h.unfinished.has(rejected.host, h.clock.Now()), "the host must not become a suspect")
+		<-h.yielding
+		for range 2 {
+			require.NoError(t, begin().Proceed(nil), "an unfinished handshake holds no slot")
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"time"
 )
@@ -66,8 +67,9 @@ func (auth *Authenticator) Overloaded() bool {
 	return h.All >= overloadThreshold
 }
 
-// Proceed returns nil when the handshake may continue. It waits for at most three seconds, and no longer than until giveUp is closed.
+// Proceed returns nil when the handshake may continue. It waits for about three seconds at most, and no longer than until giveUp is closed.
 func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
+	deadline := a.all.clock.Now().Add(2 * minHandshakeWait)
 	if err := a.awaitCapacity(giveUp); err != nil {
 		return err
 	}
@@ -80,7 +82,46 @@ func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
 		case <-giveUp:
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return a.awaitCPU(deadline, giveUp)
+}
+
+// awaitCPU gives new handshakes a lower priority than work in progress. Otherwise a burst shares the
+// CPU evenly: all handshakes time out half finished, and connected clients suspect the node and dial,
+// too. No slot is held during I/O, so a slow peer cannot delay others.
+//
+// After the deadline, the peer would probably time out before the handshake completes.
+func (a *Incoming) awaitCPU(deadline time.Time, giveUp <-chan struct{}) error {
+	h := a.all
+	if !h.acquireYieldSlot(deadline, giveUp) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		a.withdrawn = true // the peer is not to blame
+		return errManyHandshakes
+	}
+	runtime.Gosched()
+	<-h.yielding
+	return nil
+}
+
+// acquireYieldSlot accepts a free slot even after the deadline. The caller must not hold mu.
+func (h *handshakes) acquireYieldSlot(deadline time.Time, giveUp <-chan struct{}) bool {
+	select {
+	case h.yielding <- struct{}{}:
+		return true
+	default:
+	}
+	timer := h.clock.NewTimer(h.clock.Until(deadline))
+	defer timer.Stop()
+	select {
+	case h.yielding <- struct{}{}:
+		return true
+	case <-timer.Chan():
+	case <-giveUp:
+	}
+	return false
 }
 
 // pace returns how long the handshake has to wait for unauthenticatedLimit, and an error if it is rejected after that.

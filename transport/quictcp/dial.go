@@ -23,8 +23,9 @@ const (
 	// 250 ms between two addresses.
 	headStart = 150 * time.Millisecond
 	// connectedStart takes its place once a TCP socket is connected. A slow handshake then means a busy node, to which a second
-	// handshake would add work. But it may also mean a proxy that accepts everything.
-	connectedStart = 1200 * time.Millisecond
+	// handshake would add work. But it may also mean a proxy that accepts everything. It must exceed the two
+	// seconds for which a busy node queues a handshake, and leave the fallback time before the dial times out.
+	connectedStart = 2300 * time.Millisecond
 	// rejectionTimeout is how long a rejection waits for the other transport. A firewall that inspects TLS shows a foreign
 	// certificate, and may still let QUIC pass.
 	rejectionTimeout = 500 * time.Millisecond

@@ -86,6 +86,7 @@ func TestDial(t *testing.T) {
 		{name: "a node without TCP", tcp: &line{err: syscall.ECONNREFUSED}, want: transport.QUIC, after: quick, dials: 3},
 		{name: "the peer starts meanwhile", node: true, quic: &line{lost: 1}, want: transport.QUIC, after: headStart + quick, dials: 3},
 		{name: "a slow handshake", tcp: &line{takes: time.Second, connects: true}, want: transport.TCP, after: time.Second, dials: 1},
+		{name: "a queued handshake", tcp: &line{takes: 2 * time.Second, connects: true}, want: transport.TCP, after: 2 * time.Second, dials: 1},
 		{name: "a mute proxy", tcp: &line{lost: 2, connects: true}, want: transport.QUIC, after: connectedStart + quick + retry, dials: 3},
 		{name: "a firewall inspects TLS", tcp: &line{err: foreign}, want: transport.QUIC, after: quick, dials: 3},
 		{name: "a foreign cluster", tcp: &line{err: foreign}, quic: blocked(), err: certs.ErrUnknownCA, after: rejectionTimeout, dials: 2},
