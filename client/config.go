@@ -46,7 +46,8 @@ type Config struct {
 	// TTL is the TTL of the default session, and of explicit sessions without WithTTL: 3 s to 24 h.
 	// 0 means 10 s.
 	TTL time.Duration
-	// DialTimeout bounds one attempt to connect. It must be positive.
+	// DialTimeout limits one attempt to connect, and then the wait for the node's first message.
+	// It must be positive.
 	DialTimeout time.Duration
 	// RequestTimeout is how long a request may stay unanswered before its caller gets
 	// ErrUnavailable or ErrOutcomeUnknown. 0 means that only the caller's context bounds the
@@ -162,6 +163,9 @@ type Deps struct {
 	// Observer, if not nil, sees the traffic between the client and the nodes. Only tests of this
 	// module have observers.
 	Observer clienthooks.Observer
+
+	// dials is shared by all clients that Open returns.
+	dials *dialLimiter
 
 	// droppedLog receives warnings about dropped grants. Only Open sets it, because the timing of
 	// garbage collection is not deterministic.

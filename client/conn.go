@@ -116,9 +116,12 @@ func (c *channel) readWelcome() (*lockstepv1.Welcome, error) {
 	return w, nil
 }
 
-// openConn dials a node and returns when its Welcome has arrived.
+// openConn dials a node and returns when its Welcome has arrived. Time spent in the dial queue
+// does not count toward the dial timeout.
 func (l *link) openConn(ctx context.Context, address string) (*conn, error) {
-	return l.dial(ctx, address, false /* ignoreEpoch */)
+	return l.cluster.deps.dials.do(ctx, address, func() (*conn, error) {
+		return l.dial(ctx, address, false /* ignoreEpoch */)
+	})
 }
 
 // openWithRetry dials one specific node, and retries while that node is busy.
@@ -135,9 +138,9 @@ func (l *link) openWithRetry(ctx context.Context, address string, ignoreEpoch bo
 
 // dial implements openConn. With ignoreEpoch, the client neither sends its epoch nor adopts the node's.
 func (l *link) dial(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
-	ctx, cancel := l.cluster.withTimeout(ctx, l.cluster.cfg.DialTimeout)
+	dialing, cancel := l.cluster.withTimeout(ctx, l.cluster.cfg.DialTimeout)
 	defer cancel()
-	raw, err := l.cluster.deps.Network.Dial(ctx, address)
+	raw, err := l.cluster.deps.Network.Dial(dialing, address)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, dialError(address, err))
 	}
@@ -163,7 +166,11 @@ func dialError(address string, err error) error {
 	return err
 }
 
+// handshake exchanges Hello and Welcome. It has its own timeout, because discarding a connection
+// right after a slow TLS handshake would make a busy node repeat the expensive part.
 func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
+	ctx, cancel := c.link.cluster.withTimeout(ctx, c.link.cluster.cfg.DialTimeout)
+	defer cancel()
 	hello := c.link.cluster.hello()
 	if ignoreEpoch {
 		hello.Epoch, hello.ClusterId = 0, ""
@@ -192,6 +199,18 @@ func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
 		_, err = classify(p)
 	}
 	return err
+}
+
+// exchange sends one request on a connection that no link reads, and returns its response. It closes
+// the connection if ctx ends first.
+func (c *conn) exchange(ctx context.Context, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+	stop := context.AfterFunc(ctx, func() { c.close(context.Cause(ctx)) })
+	defer stop()
+	if err := c.ops.out.TryEnqueueMessage(request); err != nil {
+		return nil, err
+	}
+	response := new(lockstepv1.NodeFrame)
+	return response, transport.ReadMessage(c.ops.frames, response)
 }
 
 // node returns the ID of the node at the other end.

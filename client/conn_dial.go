@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -160,12 +161,18 @@ func (l *link) seek(n *conn, g searchGoal) {
 	})
 }
 
+// isOnlyNode reports whether another dial could only reach n's node again, and add to its load.
+func (c *Cluster) isOnlyNode(n *conn) bool {
+	members := c.Members()
+	return len(members) == 1 && members[0].Address == n.address && slices.Equal(c.candidates(""), []string{n.address})
+}
+
 // reach opens a connection that meets the goal, or returns nil.
 func (l *link) reach(n *conn, g searchGoal) *conn {
 	l.mu.Lock()
 	needless := l.conn != n || g.answeredLocked(n)
 	l.mu.Unlock()
-	if needless {
+	if needless || g.silent && l.cluster.isOnlyNode(n) {
 		return nil
 	}
 	var better *conn

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -73,5 +74,42 @@ func TestOnlyClientsOfFollowersAskWhoLeads(t *testing.T) {
 		}
 		assert.Zero(t, requests(c.Leader()))
 		assert.EqualValues(t, 2, requests(c.Followers()[0]))
+	})
+}
+
+func TestSlowHandshakeLeavesTimeForTheWelcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{Nodes: 1, Latency: 100 * time.Millisecond})
+		network, _ := c.Client("operator")
+		began := mono.Now()
+		probe, err := network.Dial(t.Context(), c.Address("n1"))
+		require.NoError(t, err)
+		probe.Close("measured")
+		cfg := client.DefaultConfig(c.Addresses()...)
+		slow := slowNode{network, "n1", cfg.DialTimeout - mono.Since(began) - 50*time.Millisecond}
+		cl, err := client.New(t.Context(), cfg, client.Deps{Network: slow, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
+		require.NoError(t, err)
+		cl.Close()
+	})
+}
+
+func TestLocksWaitersAndWatchesShareOneConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := start(t, nodestest.Config{Nodes: 1}), t.Context()
+		cl, host := c.connect(t)
+		const paths = 200
+		for i := range paths {
+			path := fmt.Sprint("/a/", i)
+			require.NoError(t, errOf(cl.Acquire(ctx, path)))
+			follow(t, cl, path)
+			go func() { _, _ = cl.Acquire(ctx, path) }()
+			go func() { _, _ = cl.AcquireLease(ctx, client.LeaseRequest{Path: path}, client.WithWait(time.Minute)) }()
+		}
+		mono.Sleep(5 * time.Second)
+		waiters, err := cl.ListWaiters(ctx, "/").Collect()
+		require.NoError(t, err)
+		require.Len(t, waiters, 2*paths)
+		require.Equal(t, paths, c.Node("n1").Stats().Watches.Watches)
+		require.Equal(t, 1, c.Net().Connections(host, "n1"))
 	})
 }

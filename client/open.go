@@ -27,6 +27,9 @@ import (
 	"lockstep/transport/quictcp"
 )
 
+// processDials is process-wide, like the CPU time that it protects.
+var processDials dialLimiter
+
 // Open connects to a cluster over TCP or QUIC, with mutual TLS. It fails if no node answers before ctx or the request
 // timeout ends, which is 10 s by default.
 //
@@ -45,9 +48,8 @@ import (
 //
 // `lockstep config` shows what a program without options would use.
 //
-// One client serves all goroutines of a program. Clients share no state, so a program that needs hundreds of them
-// should open a few dozen at a time. A thousand busy clients in one process can starve each other with handshakes when
-// they reconnect, and lose their sessions. Use one client with many sessions instead.
+// One client serves all goroutines of an application. If a process opens many clients at once, their
+// dials are queued.
 //
 // Certificates in files may be renewed while the client runs: each new connection uses those that the files have then.
 // A connection outlives its certificate, but not the trust in the CA that issued it.
@@ -75,7 +77,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	}
 	c, err := New(ctx, o.config(found), Deps{
 		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger,
-		droppedLog: cmp.Or(o.logger, slog.Default()), Closed: release,
+		droppedLog: cmp.Or(o.logger, slog.Default()), Closed: release, dials: &processDials,
 		Endpoints: func() []string { return o.findAgain(found) },
 		Clusters:  func() []ConfiguredCluster { return o.otherClusters(found) },
 	})
