@@ -200,13 +200,8 @@ func (b internalAPI) Status(ctx context.Context, endpoint string) (*lockstepv1.S
 	defer n.close(errors.New("status request finished"))
 	ctx, cancel := c.withTimeout(ctx, statusTimeout)
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
-	defer stop()
-	if err := n.ops.out.TryEnqueueMessage(frame); err != nil {
-		return nil, withOp("status", "", err)
-	}
-	f := new(lockstepv1.NodeFrame)
-	if err := transport.ReadMessage(n.ops.frames, f); err != nil { // no link reads this connection
+	f, err := n.exchange(ctx, frame)
+	if err != nil {
 		return nil, withOp("status", "", err)
 	}
 	if f.GetStatus() == nil {
@@ -234,7 +229,7 @@ func (internalAPI) ClusterOf(l *Lease) *Cluster { return l.cluster.Load() }
 
 // Watch starts a watch with proofs on c. The caller must stop it.
 func (internalAPI) Watch(c *Client, prefix string) cacheWatch {
-	return cacheWatch{c, prefix, c.startWatch(prefix, watchOptionsOf(prefix, nil), nil)}
+	return cacheWatch{c, prefix, c.startWatch(prefix, watchOptionsOf(prefix, nil), location{})}
 }
 
 type cacheWatch struct {
@@ -252,7 +247,7 @@ func (c cacheWatch) Next(ctx context.Context) (Event, *watchProof, error) {
 	}
 	if errors.Is(item.err, ReasonMoved) {
 		c.client.home.pause(ctx, 0) // the node of the watch may be behind the leader for a while
-		if _, err := c.client.locate(ctx, c.prefix, readOptions{}); err != nil {
+		if _, err := c.client.locate(ctx, c.prefix, readOptions{}, false /* partial */); err != nil {
 			return Event{}, nil, err
 		}
 		return Event{}, nil, &Error{Op: "watch", Path: c.prefix, Err: ErrUnavailable, Reason: ReasonMoving}

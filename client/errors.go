@@ -98,13 +98,13 @@ const (
 	// Error.RetryAfter suggests when to try again.
 	ReasonLimit Reason = "a limit of the service is reached"
 	// ReasonCircuitOpen: the service is known to be down, so the call has failed at once and has sent nothing. This happens to
-	// requests for locks with WithWait, and to requests for locks, new sessions and linearizable reads whose context has a deadline.
+	// lock requests, new sessions and linearizable reads whose wait or context is shorter than the request timeout.
 	// It ends when a probe in the background succeeds. Nothing that keeps, writes under or frees a lock fails in this way.
 	ReasonCircuitOpen Reason = "the service is down, and the circuit breaker is open"
 	// ReasonJeopardy: a grant of an explicit session is not valid, but may recover. Pause the work,
 	// and call Grant.Context again once the session is alive. The session keeps the lock meanwhile.
 	ReasonJeopardy Reason = "the lock is in jeopardy"
-	// ReasonTooStale: the node cannot show that its state is as fresh as ReadStale requires.
+	// ReasonTooStale: no reachable node can show that its state is as fresh as ReadStale requires.
 	ReasonTooStale Reason = "the node's state is too stale"
 	// ReasonMoving: the path is moving to another cluster of the federation, or no cluster serves it until an operator
 	// runs "lockstep routes sync". The client has repeated the request until its time was over. After a wait it comes with ErrTimeout.
@@ -297,8 +297,11 @@ type CompactedError struct {
 	Restored bool
 	// Moved is set instead if paths of the watch have moved between the clusters of a federation.
 	Moved bool
-	// Locks lists all locks below the watched prefix.
+	// Locks lists all locks below the watched prefix, except those of the Unavailable clusters.
 	Locks []LockInfo
+	// Unavailable names the clusters that are down, if the prefix spans several. The state of their
+	// locks is unknown. The watch continues without them, and yields a new listing when one recovers.
+	Unavailable []string
 	// Position is the position of the listing, Time its log time, and Clock the time of day. Both are zero if there are no locks.
 	Position Position
 	Time     LogTime
@@ -316,6 +319,9 @@ func (e *CompactedError) with(listing Event) *CompactedError {
 
 // Error implements error.
 func (e *CompactedError) Error() string {
+	if len(e.Unavailable) > 0 {
+		return prefix + "the watch missed events, and continues without the unavailable clusters: " + strings.Join(e.Unavailable, ", ")
+	}
 	if e.Moved {
 		return fmt.Sprintf("%spaths of the watch have moved to another cluster; a fresh listing of %d locks was taken", prefix, len(e.Locks))
 	}

@@ -132,6 +132,8 @@ func (f *federated) watch(c clientOrCluster, prefix string, opts ...client.Watch
 	go func() {
 		for e, err := range c.Watch(f.t.Context(), prefix, opts...) {
 			switch gone, is := errors.AsType[*client.CompactedError](err); {
+			case is && len(gone.Unavailable) > 0:
+				lines <- fmt.Sprint("gap ", placesOf(gone.Locks), " without ", gone.Unavailable)
 			case is:
 				lines <- fmt.Sprint("gap ", placesOf(gone.Locks))
 			case err != nil:

@@ -201,3 +201,56 @@ func TestRouting_WatchOfEverythingOutlivesItsClusters(t *testing.T) {
 		require.ErrorIs(t, c.Lease("a secret that nobody knows").Release(t.Context()), client.ErrLost)
 	})
 }
+
+func TestRouting_WatchFollowsAMoveWhileAClusterIsDown(t *testing.T) {
+	for name, ownsPaths := range map[string]bool{"owner": true, "empty cluster": false} {
+		t.Run(name, func(t *testing.T) {
+			inFederation(t, func(t *testing.T, f *federated) {
+				if ownsPaths {
+					f.Move(t, "/z", "c")
+				}
+				c := f.open("a")
+				watch, confirming := f.watch(c, "/"), f.watch(c, "/", client.WatchConfirm(400*time.Millisecond))
+				f.Clusters["c"].Crash("c1")
+				f.Move(t, "/users", "b")
+				f.sleep(5 * time.Second)
+				f.set(c, "/a/1", "v")
+				f.set(c, "/users/1", "v")
+				require.Equal(t, []string{"gap [] without [c]", "/a/1@a", "/users/1@b"}, slices.Compact(watch()))
+				confirming()
+				require.Equal(t, []string{"unconfirmed@c"}, slices.Compact(confirming()))
+
+				f.Clusters["c"].Restart("c1")
+				f.sleep(15 * time.Second)
+				require.Equal(t, []string{"gap [/a/1@a /users/1@b]"}, watch())
+				f.set(c, "/z/1", "v")
+				require.Len(t, watch(), 1)
+			})
+		})
+	}
+}
+
+func TestWatchWithABacklogHonorsItsContextAndConfirms(t *testing.T) {
+	for name, prefix := range map[string]string{"one cluster": "/orders", "merged": "/"} {
+		t.Run(name, func(t *testing.T) {
+			inFederation(t, func(t *testing.T, f *federated) {
+				c := f.open("a")
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				defer cancel()
+				reports := 0
+				for e, err := range c.Watch(ctx, prefix, client.WatchConfirm(time.Second)) {
+					require.NoError(t, err)
+					require.NoError(t, ctx.Err())
+					if e.Kind == client.EventConfirmed {
+						reports++
+					}
+					if e.Kind == client.EventValueSet || reports == 1 && e.Kind == client.EventConfirmed {
+						f.set(c, "/orders/1", "v") // the buffer is never empty
+					}
+					f.sleep(100 * time.Millisecond)
+				}
+				require.GreaterOrEqual(t, reports, 4)
+			})
+		})
+	}
+}

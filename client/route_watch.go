@@ -39,8 +39,8 @@ func (c *Client) watched(prefix string, all routes.Routes) ([]*Cluster, error) {
 	return c.router.clustersNamed(names)
 }
 
-// startWatch starts a watch at the clusters that the table names. present has the result of locate, or is nil.
-func (c *Client) startWatch(prefix string, o watchOptions, present map[*Cluster]*Position) watchSource {
+// startWatch starts a watch at the clusters that the table names. at is the result of locate, or zero.
+func (c *Client) startWatch(prefix string, o watchOptions, at location) watchSource {
 	all := c.router.routes()
 	clusters, err := c.watched(prefix, all)
 	if err == nil && o.after != nil && (len(clusters) > 1 || !clusters[0].hasPosition(*o.after, all.Find(prefix))) {
@@ -50,20 +50,27 @@ func (c *Client) startWatch(prefix string, o watchOptions, present map[*Cluster]
 		return c.home.reader.watches.add(prefix, watchOptions{wrong: o.wrong, failure: err})
 	}
 	start := func(cluster *Cluster, o watchOptions) *watch {
-		if o.listing && present[cluster] != nil {
-			o.after = present[cluster]
+		if o.listing && at.positions[cluster] != nil {
+			o.after = at.positions[cluster]
 		}
 		o.expects = func(table *routes.Table) bool { return agrees(all, prefix, cluster.Name(), table) }
 		w := cluster.reader.watches.add(prefix, o)
 		w.untrack = c.router.track(&pendingRequest{at: cluster, interrupt: w.interrupt, needed: func() bool {
+			if at.partial && len(clusters) > 1 && w.awaitsListing() {
+				return false // the cluster failed after locate, and is blocking the events of the others
+			}
 			return c.router.leadsTo(cluster, prefix) || prefix == routes.Root && !c.router.isRemoved(cluster)
 		}})
 		return w
 	}
-	if len(clusters) == 1 {
+	if len(clusters) == 1 && len(at.unavailable) == 0 {
 		return start(clusters[0], o)
 	}
-	return mergeWatches(clusters, o, start)
+	available := slices.DeleteFunc(slices.Clone(clusters), at.isUnavailable)
+	if len(available) == 0 { // the routes changed after locate
+		return c.home.reader.watches.add(prefix, watchOptions{failure: errRerouted})
+	}
+	return mergeWatches(available, o, start)
 }
 
 // hasPosition reports whether a position of a path with this route belongs to the log of the cluster. One without
@@ -73,22 +80,6 @@ func (c *Cluster) hasPosition(p Position, route routes.Route) bool {
 		return p.Cluster() == c.Name()
 	}
 	return p == Position{} || route.Number == 0
-}
-
-// locate brings the table up to date for a prefix, and returns the present position of each owner. A listing from a node that is behind
-// that position could show the state before a move.
-func (c *Client) locate(ctx context.Context, prefix string, options readOptions) (map[*Cluster]*Position, error) {
-	g := gathering[*lockstepv1.LockList]{target: c, op: "watch", prefix: prefix, options: options}
-	g.fetch = func(ctx context.Context, cluster *Cluster, _ bool) (*lockstepv1.LockList, error) {
-		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: prefix, Limit: 1}}}
-		return readOwn(ctx, cluster, g.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
-	}
-	shares, err := g.gather(ctx)
-	present := map[*Cluster]*Position{}
-	for _, s := range shares {
-		present[s.from] = new(position(s.response.GetInfo().GetPosition()))
-	}
-	return present, err
 }
 
 // routedWatch is a watch that follows its paths from cluster to cluster.
@@ -102,6 +93,9 @@ type routedWatch struct {
 	gone *CompactedError
 	// tries counts the sources and searches in a row that have yielded nothing.
 	tries int
+	// unavailable names the clusters that source omits. If there are any, stopPolling is set.
+	unavailable []string
+	stopPolling context.CancelFunc
 }
 
 // next waits for the next item. It returns false if the watch ended without one.
@@ -151,7 +145,11 @@ func (w *routedWatch) deliver(item watchItem) watchItem {
 	if item.event.Kind == EventUnconfirmed {
 		return item
 	}
+	if item.event.Kind == EventConfirmed && len(w.unavailable) > 0 {
+		return watchItem{event: Event{Kind: EventUnconfirmed, Cluster: w.unavailable[0]}}
+	}
 	if item.event.Kind == EventListing && w.gone != nil {
+		w.gone.Unavailable = slices.Clone(w.unavailable)
 		item = watchItem{err: w.gone.with(item.event)}
 	}
 	w.options.listing, w.options.after = false, nil
@@ -166,14 +164,24 @@ func (w *routedWatch) restart(ctx context.Context) error {
 		c.home.pause(ctx, min(w.tries, maxProbeTries))
 	}
 	w.tries++
-	present, err := c.locate(ctx, w.prefix, readOptions{timeout: max(w.options.confirm, c.home.cfg.DialTimeout)})
+	options := readOptions{timeout: max(w.options.confirm, c.home.cfg.DialTimeout)}
+	at, err := c.locate(ctx, w.prefix, options, w.gone != nil /* partial */)
 	if err != nil {
 		return err
 	}
 	if err := w.checkPosition(); err != nil {
 		return err
 	}
-	w.source = c.startWatch(w.prefix, w.options, present)
+	w.source = c.startWatch(w.prefix, w.options, at)
+	w.unavailable = at.unavailable
+	if merged, is := w.source.(*mergedWatch); is && len(at.unavailable) > 0 {
+		polling, stop := context.WithCancel(c.home.ctx)
+		w.stopPolling = stop
+		go func() {
+			c.awaitRecovery(polling, w.prefix, options, at.unavailable)
+			merged.parts[0].interrupt()
+		}()
+	}
 	return nil
 }
 
@@ -195,6 +203,9 @@ func (w *routedWatch) checkPosition() error {
 }
 
 func (w *routedWatch) stop() {
+	if w.stopPolling != nil {
+		w.stopPolling()
+	}
 	if w.source != nil {
 		w.source.stop()
 		w.source = nil
@@ -214,6 +225,12 @@ func (w *watch) gap() *CompactedError {
 		return nil
 	}
 	return new(*cmp.Or(w.gone, &CompactedError{Moved: true}))
+}
+
+func (w *watch) awaitsListing() bool {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	return w.listing
 }
 
 // interrupt ends the watch as a move does.
@@ -306,22 +323,26 @@ func (m *mergedWatch) next(ctx context.Context) (watchItem, bool) {
 	if m.confirmTimer != nil {
 		confirmDue = m.confirmTimer.Chan()
 	}
-	for len(m.ready) == 0 {
+	for ctx.Err() == nil {
+		if len(m.ready) > 0 {
+			item := m.ready[0]
+			m.ready = m.ready[1:]
+			if confirmDueAfter(item, confirmDue) {
+				m.confirmOrReport()
+			}
+			return item, true
+		}
 		if m.advance() {
 			continue
 		}
 		select {
 		case <-m.changed:
 		case <-confirmDue:
-			m.confirmTimer.Reset(m.confirmInterval)
 			m.confirmOrReport()
 		case <-ctx.Done():
-			return watchItem{}, false
 		}
 	}
-	item := m.ready[0]
-	m.ready = m.ready[1:]
-	return item, true
+	return watchItem{}, false
 }
 
 // advance handles one item of a part, and reports whether there was any.
@@ -392,6 +413,7 @@ func (m *mergedWatch) confirmLocked() uint64 {
 
 // confirmOrReport asks for a confirmation, or names the clusters from which the last one has not come.
 func (m *mergedWatch) confirmOrReport() {
+	m.confirmTimer.Reset(m.confirmInterval)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.rounds) == 0 {

@@ -28,11 +28,12 @@ import (
 // they fetch a listing or earlier events, they need another one.
 //
 // In a federation, the events of several clusters are merged, in order for each lock. Such a watch cannot begin at a position, and its
-// listings wait for all clusters; WatchConfirm names a silent one. When paths move, Watch yields a *CompactedError.
+// first listing waits for all clusters; WatchConfirm names an unresponsive one. When paths move, Watch
+// yields a *CompactedError, whose listing omits the clusters that it names as unavailable.
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
 	options := watchOptionsOf(prefix, opts)
 	return watchEvents(ctx, func() watchStream {
-		return &routedWatch{client: c, prefix: prefix, options: options, source: c.startWatch(prefix, options, nil)}
+		return &routedWatch{client: c, prefix: prefix, options: options, source: c.startWatch(prefix, options, location{})}
 	})
 }
 
@@ -134,18 +135,34 @@ func (w *watch) next(ctx context.Context) (watchItem, bool) {
 	if w.confirmTimer != nil {
 		confirmDue = w.confirmTimer.Chan()
 	}
-	for {
+	for ctx.Err() == nil {
 		if item, found := w.take(); found {
+			if confirmDueAfter(item, confirmDue) {
+				w.confirmOrReport()
+			}
 			return item, true
 		}
 		select {
 		case <-w.changed:
 		case <-confirmDue:
-			w.confirmTimer.Reset(w.confirmInterval)
 			w.confirmOrReport()
 		case <-ctx.Done():
-			return watchItem{}, false
 		}
+	}
+	return watchItem{}, false
+}
+
+// confirmDueAfter polls the confirmation timer of a watch that has a backlog. It ignores the timer
+// after a report, or a consumer that is slower than the interval would receive nothing but reports.
+func confirmDueAfter(item watchItem, due <-chan time.Time) bool {
+	if item.event.Kind == EventConfirmed || item.event.Kind == EventUnconfirmed {
+		return false
+	}
+	select {
+	case <-due:
+		return true
+	default:
+		return false
 	}
 }
 
@@ -266,6 +283,7 @@ func (w *watch) confirmLocked() uint64 {
 
 // confirmOrReport asks for a confirmation, or reports that the last one has not come.
 func (w *watch) confirmOrReport() {
+	w.confirmTimer.Reset(w.confirmInterval)
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
 	if w.awaits != 0 {

@@ -75,9 +75,11 @@ func List(ctx context.Context, c *client.Client, group string, opts ...client.Re
 func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, error] {
 	return func(yield func(View, error) bool) {
 		r := rosterOf(group, nil)
+		incomplete := false // the members in an unavailable cluster have not left
 		for e, err := range c.Watch(ctx, group, client.WatchListing()) {
 			if gap, is := errors.AsType[*client.CompactedError](err); is {
 				e, err = client.Event{Kind: client.EventListing, Position: gap.Position, Locks: gap.Locks}, nil
+				incomplete = len(gap.Unavailable) > 0
 			}
 			changed := false
 			switch {
@@ -91,7 +93,7 @@ func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, 
 			case e.Kind == client.EventValueCleared:
 				changed = r.set(e.Path, nil)
 			}
-			if changed && !yield(View{Position: e.Position, Members: r.members()}, nil) {
+			if changed && !incomplete && !yield(View{Position: e.Position, Members: r.members()}, nil) {
 				return
 			}
 		}

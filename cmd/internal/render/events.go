@@ -56,15 +56,19 @@ func clockOf(log client.LogTime, at time.Time) func(client.LogTime) time.Time {
 func WriteGap(w io.Writer, f Format, gap *client.CompactedError) error {
 	if f != Table {
 		return line(w, f, struct {
-			Kind     string            `json:"kind"`
-			Oldest   client.Position   `json:"oldest"`
-			Position client.Position   `json:"position"`
-			Locks    []client.LockInfo `json:"locks"`
-		}{"history gone", gap.Oldest, gap.Position, gap.Locks}, clockOf(gap.Time, gap.Clock))
+			Kind        string            `json:"kind"`
+			Oldest      client.Position   `json:"oldest"`
+			Position    client.Position   `json:"position"`
+			Locks       []client.LockInfo `json:"locks"`
+			Unavailable []string          `json:"unavailable,omitempty"`
+		}{"history gone", gap.Oldest, gap.Position, gap.Locks, gap.Unavailable}, clockOf(gap.Time, gap.Clock))
 	}
 	text := fmt.Sprintf("%s; what is held at %v:", WhyGap(gap), gap.Position)
 	if gap.Position == (client.Position{}) { // of several clusters
 		text = WhyGap(gap) + "; what is held now:"
+	}
+	if len(gap.Unavailable) > 0 {
+		text = fmt.Sprintf("%s; what is held now, except in unavailable clusters (%s):", WhyGap(gap), strings.Join(gap.Unavailable, ", "))
 	}
 	return printEvent(w, gap.Position, gap.Clock, "history gone", text, gap.Locks)
 }

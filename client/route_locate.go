@@ -1,0 +1,81 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// location describes the clusters on which a watch restarts.
+type location struct {
+	// positions has the current position of each owner. A listing from a node that is behind that
+	// position could show the state before a move.
+	positions map[*Cluster]*Position
+	// partial is set if the watch may omit clusters that are down. unavailable has their names.
+	partial     bool
+	unavailable []string
+}
+
+func (l location) isUnavailable(c *Cluster) bool { return slices.Contains(l.unavailable, c.Name()) }
+
+// locate updates the route table for a prefix, and reads the position of each owner. With partial,
+// it tolerates clusters that are down, as long as one owner responds.
+func (c *Client) locate(ctx context.Context, prefix string, options readOptions, partial bool) (location, error) {
+	at := location{positions: map[*Cluster]*Position{}, partial: partial}
+	var mu sync.Mutex
+	failed := map[*Cluster]bool{}
+	g := gathering[*lockstepv1.LockList]{target: c, op: "watch", prefix: prefix, options: options}
+	g.fetch = func(ctx context.Context, cluster *Cluster, alone bool) (*lockstepv1.LockList, error) {
+		if partial && !alone && c.router.isDown(cluster) {
+			return nil, withOp(g.op, prefix, unavailable(nil))
+		}
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: prefix, Limit: 1}}}
+		list, err := readOwn(ctx, cluster, g.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
+		mu.Lock()
+		defer mu.Unlock()
+		failed[cluster] = errors.Is(err, ErrUnavailable)
+		if err == nil {
+			at.positions[cluster] = new(position(list.GetInfo().GetPosition()))
+		}
+		return list, err
+	}
+	_, err := g.gather(ctx)
+	if !partial || err != nil && (!Retryable(err) || len(at.positions) == 0) {
+		return at, err
+	}
+	clusters, _ := c.watched(prefix, c.router.routes()) // startWatch returns the same error
+	for _, cluster := range clusters {
+		switch {
+		case at.positions[cluster] != nil:
+		case failed[cluster] || c.router.isDown(cluster):
+			at.unavailable = append(at.unavailable, cluster.Name())
+		case err != nil && c.router.leadsTo(cluster, prefix):
+			return at, err // a new owner, which the next attempt will read
+		}
+	}
+	if len(at.unavailable) == 0 {
+		return at, err
+	}
+	return at, nil
+}
+
+// awaitRecovery returns when one of the named clusters is back or no longer needed, or ctx ends.
+func (c *Client) awaitRecovery(ctx context.Context, prefix string, options readOptions, names []string) {
+	for tries := maxProbeTries; c.home.pause(ctx, tries); tries++ {
+		at, err := c.locate(ctx, prefix, options, true /* partial */)
+		if err == nil && slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(at.unavailable, name) }) {
+			return
+		}
+	}
+}
+
+// isDown reports whether a cluster has been unresponsive for the response timeout.
+func (r *router) isDown(cluster *Cluster) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	since := cluster.health.silentSince
+	return cluster.ctx.Err() == nil && !since.IsZero() && cluster.mono().Since(since) >= cluster.cfg.ResponseTimeout
+}
