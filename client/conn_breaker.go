@@ -3,8 +3,11 @@ package client
 import (
 	"cmp"
 	"context"
+	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
@@ -15,6 +18,7 @@ const maxProbeTries = 5
 // breaker is the circuit breaker of a link. Slow requests alone do not open it: it sends a probe, and opens if that stays unanswered,
 // too. The link repeats the probe like any call, so no caller's request has to find out whether the service is back.
 type breaker struct {
+	requestTimeout time.Duration
 	// unserved is how long calls have waited since a leader last served one. It adds up the planned intervals of sweeps, so that a
 	// pause of this process does not count. It is guarded by link.mu, like probe.
 	unserved time.Duration
@@ -23,13 +27,18 @@ type breaker struct {
 	open atomic.Pointer[Error]
 }
 
-// reject returns an error if the breaker is open, and the caller's wait or context has a limit.
+// reject returns an error if the breaker is open, and the caller's wait or context expires sooner than
+// the request timeout. Callers with more time wait for the outage to end, like those without a limit.
 func (b *breaker) reject(ctx context.Context, op, path string, wait time.Duration) error {
 	open := b.open.Load()
 	if open == nil {
 		return nil
 	}
-	if _, limited := ctx.Deadline(); !limited && wait == noLimit {
+	timeout := cmp.Or(b.requestTimeout, math.MaxInt64)
+	deadline, hasDeadline := ctx.Deadline()
+	shortContext := hasDeadline && clockwork.NewRealClock().Until(deadline) < timeout // contexts use the system clock
+	shortWait := wait != noLimit && wait < timeout
+	if !shortContext && !shortWait {
 		return nil
 	}
 	return withOp(op, path, open)
@@ -81,7 +90,7 @@ func (l *link) noteUnserved(elapsed time.Duration) {
 		l.submit(&send.call)
 	}
 	if opened {
-		l.cluster.log.Warn("the service is down; calls with a time limit fail at once until it is back", "link", l.index)
+		l.cluster.log.Warn("the service is down; calls with a short time limit fail at once until it is back", "link", l.index)
 	}
 }
 

@@ -35,7 +35,7 @@ func breakerOpens(t *testing.T, outage func(c *cluster, node, host string)) {
 	t.Helper()
 	c, ctx := start(t, nodestest.Config{}), t.Context()
 	cl, host := c.connect(t)
-	limited, cancel := context.WithTimeout(ctx, time.Hour)
+	long, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
 	s := session(t, cl, client.WithTTL(time.Minute))
 	kept, err := s.Lock("/kept", client.WithMode(client.ModeShared)).Acquire(ctx)
@@ -49,11 +49,13 @@ func breakerOpens(t *testing.T, outage func(c *cluster, node, host string)) {
 	}
 	require.ErrorIs(t, errOf(s.Lock("/a").TryAcquire(ctx)), client.ErrUnavailable)
 
+	limited, cancel := context.WithTimeout(ctx, 9*time.Second)
+	defer cancel()
 	began := mono.Now()
 	for i, err := range []error{
 		errOf(s.Lock("/a").TryAcquire(ctx)),
 		errOf(s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}}).Acquire(limited)),
-		errOf(cl.Acquire(ctx, "/a", client.WithWait(time.Minute))),
+		errOf(cl.Acquire(ctx, "/a", client.WithWait(9*time.Second))),
 		errOf(cl.AcquireLease(ctx, client.LeaseRequest{Path: "/a"}, client.WithWait(0))),
 		errOf(cl.NewSession(limited)),
 		errOf(cl.Value(limited, "/a")),
@@ -65,10 +67,12 @@ func breakerOpens(t *testing.T, outage func(c *cluster, node, host string)) {
 	}
 	require.Zero(t, mono.Since(began))
 
-	goesOn := make(chan error, 3)
+	goesOn := make(chan error, 5)
 	go func() { goesOn <- freed.Release(limited) }()
 	go func() { goesOn <- lease.Extend(limited, time.Minute) }()
 	go func() { goesOn <- errOf(cl.Acquire(ctx, "/patient")) }()
+	go func() { goesOn <- errOf(cl.Acquire(ctx, "/long-wait", client.WithWait(time.Hour))) }()
+	go func() { goesOn <- errOf(cl.Acquire(long, "/long-context")) }()
 	synctest.Wait()
 	c.Net().HealAll()
 	for range cap(goesOn) {

@@ -33,6 +33,8 @@ type link struct {
 	// found delivers a connection that is better than the current one.
 	found   chan *conn
 	watches *watchHub
+	// readingElsewhere has an element while readElsewhere runs.
+	readingElsewhere chan struct{}
 
 	mu       sync.Mutex
 	conn     *conn
@@ -66,7 +68,8 @@ func newLink(c *Cluster, index int) *link {
 	l := &link{
 		cluster: c, index: index, ctx: c.ctx,
 		ready: make(chan struct{}), failures: make(chan dialRound, 1), found: make(chan *conn),
-		sessions: make(map[SessionID]*Session),
+		sessions: make(map[SessionID]*Session), breaker: breaker{requestTimeout: c.cfg.RequestTimeout},
+		readingElsewhere: make(chan struct{}, 1),
 	}
 	l.watches = newWatchHub(l)
 	return l

@@ -51,7 +51,7 @@ func WithPreferredEndpoints() Option { return func(o *openOptions) { o.preferEnd
 // fewest clients. Commands and linearizable reads still go to the leader, and so does a read for which that member is too stale.
 func WithNearestReads() Option { return func(o *openOptions) { o.nearestReads = true } }
 
-// WithBreakerTimeout sets how long an outage must last before calls with a time limit fail at once; see ReasonCircuitOpen. The
+// WithBreakerTimeout sets how long an outage must last before calls with a short time limit fail at once; see ReasonCircuitOpen. The
 // default is 3 seconds. 0 turns the circuit breaker off.
 func WithBreakerTimeout(d time.Duration) Option {
 	return func(o *openOptions) { o.breakerTimeout = &d }

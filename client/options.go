@@ -247,7 +247,8 @@ type readOptions struct {
 const AnyAge time.Duration = -1
 
 // ReadStale lets any node answer from its own state if it can show that this state is at most bound
-// old, or whatever its age is with AnyAge. The default is a linearizable read.
+// old, or whatever its age is with AnyAge. If the connected node is too stale, the client tries
+// the others. The default is a linearizable read.
 func ReadStale(bound time.Duration) ReadOption {
 	return func(o *readOptions) {
 		o.stale = &bound

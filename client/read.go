@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,11 @@ func ask[A any](ctx context.Context, l *link, q *query, get func(*lockstepv1.Nod
 		r.err = q.unanswered(cause(ctx))
 		l.discard(&q.call)
 	}
+	return decodeResult(q, r, get)
+}
+
+// decodeResult returns the part of a response that get selects, or the error that it represents.
+func decodeResult[A any](q *query, r result, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	switch response := get(r.frame); {
 	case r.err != nil:
 		return nil, withOp(q.op, q.path, r.err)
@@ -133,8 +139,9 @@ func readOwn[A any](
 	if o.wrong != "" {
 		return nil, &Error{Op: op, Err: ErrInvalid, Detail: o.wrong}
 	}
+	var q *query
 	send := func(l *link) (*A, error) {
-		q := newQuery(op, path)
+		q = newQuery(op, path)
 		q.frame.Body, q.stale = frame.GetBody(), o.stale != nil
 		if err := l.breaker.reject(ctx, op, path, noLimit); err != nil && q.needsLeader() {
 			return nil, err
@@ -146,7 +153,95 @@ func readOwn[A any](
 			return response, err
 		}
 	}
-	return send(c.links[0])
+	response, err := send(c.links[0])
+	if errors.Is(err, ReasonTooStale) {
+		if f := c.links[0].readElsewhere(ctx, q.via, frame); f != nil {
+			return decodeResult(q, result{frame: f}, get)
+		}
+	}
+	return response, err
+}
+
+// readElsewhere sends a stale read to all nodes except the one that was too stale, and returns the
+// first response, or nil. It uses temporary connections, so a link runs one such read at a time.
+func (l *link) readElsewhere(ctx context.Context, stale *conn, frame *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+	c := l.cluster
+	ctx, cancel := c.withTimeout(ctx, cmp.Or(c.cfg.RequestTimeout, statusTimeout))
+	defer cancel()
+	defer context.AfterFunc(l.ctx, cancel)()
+	select {
+	case l.readingElsewhere <- struct{}{}:
+		defer func() { <-l.readingElsewhere }()
+	case <-ctx.Done():
+		return nil
+	}
+	addresses := c.candidates(stale.address)
+	responses := make(chan *lockstepv1.NodeFrame, len(addresses))
+	for _, address := range addresses {
+		go func() { responses <- l.readAt(ctx, address, frame) }()
+	}
+	var first *lockstepv1.NodeFrame
+	for range addresses {
+		if f := <-responses; f != nil && first == nil {
+			first = f
+			cancel()
+			l.seek(stale, searchGoal{informed: true}) // so that later reads need no extra connections
+		}
+	}
+	return first
+}
+
+// readAt sends a read over a temporary connection. It returns nil if the node cannot serve it.
+func (l *link) readAt(ctx context.Context, address string, frame *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+	n, err := l.openConn(ctx, address)
+	if err != nil {
+		return nil
+	}
+	defer n.close(errors.New("stale read finished"))
+	c := new(call)
+	c.frame.Id, c.frame.Body = 1, frame.GetBody()
+	c.propagate(ctx)
+	l.mu.Lock()
+	l.observeRequestLocked(c, n)
+	c.attempts++
+	l.mu.Unlock()
+	f, err := n.exchange(ctx, &c.frame)
+	if err != nil {
+		return nil
+	}
+	l.observeResponse(c, n, f)
+	if f.GetProblem() != nil {
+		return nil
+	}
+	return f
+}
+
+// GetLock reads the lock at path. An unused lock has the state [LockFree].
+//
+// Unlike a listing, which omits such locks, it returns [ErrNotPermitted] if the client may not read
+// the lock. Its other errors are those of [Client.ListLocks].
+func (c *Client) GetLock(ctx context.Context, path string, opts ...ReadOption) (LockInfo, ReadInfo, error) {
+	return getLock(ctx, c, path, opts)
+}
+
+// GetLock is like [Client.GetLock], but fails with [ReasonMoved] for a lock of another cluster.
+func (c *Cluster) GetLock(ctx context.Context, path string, opts ...ReadOption) (LockInfo, ReadInfo, error) {
+	return getLock(ctx, c, path, opts)
+}
+
+func getLock(ctx context.Context, t Target, path string, opts []ReadOption) (LockInfo, ReadInfo, error) {
+	options := readOptionsOf(opts)
+	m := &lockstepv1.GetLock{Path: path, Consistency: options.consistency()}
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetLock{GetLock: m}}
+	response, from, err := readAtOwner(ctx, t, "read", path, options, frame, (*lockstepv1.NodeFrame).GetLockInfo)
+	if err != nil {
+		return LockInfo{}, ReadInfo{}, err
+	}
+	lock := LockInfo{Path: path, State: LockFree}
+	if response.GetLock() != nil {
+		lock = from.origin().lockInfo(response.GetLock())
+	}
+	return lock, from.origin().readInfo(response.GetInfo()), nil
 }
 
 // List is a listing that is fetched page by page while its items are used. It must not be used

@@ -33,3 +33,21 @@ func TestPageTimeoutBoundsEachPageAndNotTheListing(t *testing.T) {
 		assert.Equal(t, time.Second, cluster.Clocks().Mono.Since(began))
 	})
 }
+
+func TestStaleReadIsTriedOnOtherNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{})
+		leader, isolated, other := c.Leader(), c.Followers()[0], c.Followers()[1]
+		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(isolated)}, true })
+		stale := client.ReadStale(time.Second)
+		require.Equal(t, isolated, answeredBy(t, cl, stale))
+		c.Net().Partition(isolated, leader)
+		c.Net().Partition(isolated, other)
+		mono.Sleep(2 * time.Second)
+		require.NotEqual(t, isolated, answeredBy(t, cl, stale))
+
+		c.Net().Partition(leader, other)
+		mono.Sleep(5 * time.Second)
+		require.ErrorIs(t, errOf(cl.Value(t.Context(), "/a", stale)), client.ReasonTooStale)
+	})
+}

@@ -85,21 +85,13 @@ func (v *Value) UnmarshalJSON(data []byte) error {
 }
 
 // Value reads the value of the lock at path, whether or not the lock is held. If the lock has no
-// value, it returns the zero Value. It returns the same errors as ListLocks.
+// value, it returns the zero Value. It returns the same errors as GetLock.
 func (c *Client) Value(ctx context.Context, path string, opts ...ReadOption) (Value, error) {
-	options := readOptionsOf(opts)
-	m := &lockstepv1.ListLocks{Prefix: path, Consistency: options.consistency(), Limit: 1} // the lock itself is listed first
-	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
-	page, err := read(ctx, c, "read value", path, options, frame, (*lockstepv1.NodeFrame).GetLockList)
-	if err != nil {
+	lock, _, err := c.GetLock(ctx, path, opts...)
+	if err != nil || lock.Value == nil {
 		return Value{}, err
 	}
-	for _, l := range page.GetLocks() {
-		if v := value(l.GetValue()); v != nil && l.GetPath() == path {
-			return *v, nil
-		}
-	}
-	return Value{}, nil
+	return *lock.Value, nil
 }
 
 // ValueOption configures the writing of a value.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/barrier"
 	"lockstep/client/clienttest"
 	"lockstep/nodes/nodestest"
@@ -44,6 +45,24 @@ func TestGateKeepsEverybodyWaitingUntilItOpens(t *testing.T) {
 		for range cap(through) {
 			require.NoError(t, <-through)
 		}
+	})
+}
+
+func TestGateRejectsACallerThatCanOnlyReadBelowIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		operator, _ := c.Connect(t)
+		gate := barrier.NewGate("/deploy")
+		require.NoError(t, gate.Close(t.Context(), operator))
+		acl := admin.ACL{Rules: []admin.AccessRule{
+			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
+			{Principal: "web", Path: "/deploy/web", Permissions: admin.PermissionRead},
+		}}
+		require.NoError(t, admin.New(operator).SetACL(t.Context(), acl, 0, false /* force */))
+		web, _ := c.ConnectAs(t, "web")
+		require.ErrorIs(t, gate.Wait(t.Context(), web), client.ErrNotPermitted)
+		_, err := web.Value(t.Context(), "/deploy")
+		require.ErrorIs(t, err, client.ErrNotPermitted)
 	})
 }
 

@@ -39,18 +39,11 @@ func (g Gate) Wait(ctx context.Context, c *client.Client) error {
 	for {
 		// The listing of a watch may be stale: it could show the gate as it was before it was
 		// closed.
-		list, open := c.ListLocks(ctx, g.path, client.ReadPageSize(1)), true
-		for l, err := range list.All() {
-			if err != nil {
-				return err
-			}
-			open = l.Path != g.path || l.Value == nil
-			break // the lock itself comes before those below it
+		lock, read, err := c.GetLock(ctx, g.path)
+		if err != nil || lock.Value == nil {
+			return err
 		}
-		if open {
-			return nil
-		}
-		if err := g.awaitOpen(ctx, c, list.Read().Position); !errors.Is(err, client.ReasonCompacted) {
+		if err := g.awaitOpen(ctx, c, read.Position); !errors.Is(err, client.ReasonCompacted) {
 			return err
 		}
 	}

@@ -85,14 +85,11 @@ func New(c *client.Client, prefix string, opts ...Option) *Cache {
 // Lock returns the state of a lock, which is client.LockFree if it is not in use. Its fields Now and LastToken are those of the
 // moment at which it was loaded, here and in List.
 func (k *Cache) Lock(ctx context.Context, path string) (client.LockInfo, error) {
-	switch locks, err := k.get(ctx, key{path: path}); {
-	case err != nil:
+	locks, err := k.get(ctx, key{path: path})
+	if err != nil {
 		return client.LockInfo{}, err
-	case len(locks) == 0:
-		return client.LockInfo{Path: path, State: client.LockFree}, nil
-	default:
-		return locks[0].Clone(), nil
 	}
+	return locks[0].Clone(), nil
 }
 
 // Value returns the value of a lock, or the zero Value if it has none.

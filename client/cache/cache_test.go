@@ -154,7 +154,7 @@ func TestProp_CacheAgreesWithTheCluster(t *testing.T) {
 			require.NoError(t, k.Sync(t.Context()))
 			path := paths[r.IntN(len(paths))]
 			want := timeless(b.writer.ListLocks(t.Context(), path).Collect())
-			if r.IntN(2) == 0 {
+			if r.IntN(2) == 0 || path == "/" { // the root is not a lock
 				require.Equal(t, want, timeless(k.List(t.Context(), path)))
 				continue
 			}
@@ -180,7 +180,7 @@ func TestCacheThatIsCutOffFailsAndRecovers(t *testing.T) {
 		clock.Sleep(cache.DefaultBound)
 		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrUnavailable)
 		require.ErrorIs(t, k.Sync(t.Context()), client.ErrUnavailable)
-		limited, cancel := context.WithTimeout(t.Context(), time.Minute)
+		limited, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		require.ErrorIs(t, errOf(k.Value(limited, "/s/a")), client.ReasonCircuitOpen)
 		for range 200 { // the nodes forget the event
@@ -236,6 +236,19 @@ func TestCacheFollowsThePermissions(t *testing.T) {
 		b.set("/s/a", "two")
 		require.NoError(t, k.Sync(t.Context()))
 		require.Equal(t, "two", b.value(k, "/s/a"))
+	})
+}
+
+func TestListDoesNotProveThatAForbiddenLockIsAbsent(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.set("/s", "hidden")
+		b.set("/s/a", "hidden")
+		b.allow("/s/b")
+		k := b.cache("/s")
+		require.NoError(t, errOf(k.List(t.Context(), "/s")))
+		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s")), client.ErrNotPermitted)
+		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrNotPermitted)
+		require.ErrorIs(t, errOf(k.List(t.Context(), "/s/a")), client.ErrNotPermitted)
 	})
 }
 

@@ -79,8 +79,13 @@ func (s *entries) get(wanted key) (locks []client.LockInfo, found bool) {
 	if element == nil {
 		return nil, false
 	}
+	e := element.Value.(*entry)
+	locks = e.narrow(wanted)
+	if len(locks) == 0 && e.key != wanted {
+		return nil, false // a list omits forbidden locks, so it does not prove that a lock is absent
+	}
 	s.byUse.MoveToFront(element)
-	return element.Value.(*entry).narrow(wanted), true
+	return locks, true
 }
 
 // put stores an entry of at most maxBytes.

@@ -1,9 +1,6 @@
 package cache
 
-import (
-	"lockstep/api/lockpath"
-	"lockstep/client"
-)
+import "lockstep/api/lockpath"
 
 // load is a read from the cluster, which all callers that want its key share. Events overtake its response, because they come on another
 // stream.
@@ -42,11 +39,34 @@ func (k *Cache) loadLocked(wanted key) *load {
 }
 
 func (k *Cache) fetch(l *load, maxBytes int) error {
-	page := 1 // the lock itself is listed first
+	var err error
 	if l.key.subtree {
-		page = client.DefaultPageSize
+		err = k.fetchList(l, maxBytes)
+	} else {
+		err = k.fetchLock(l)
 	}
-	listing := k.client.ListLocks(k.life, l.key.path, client.ReadPageSize(page))
+	if err == nil && l.bytes > maxBytes {
+		tooLarge := invalid(l.key.path, "it needs more than %d bytes: raise cache.MaxBytes, or read fewer locks at once", maxBytes)
+		tooLarge.Reason = ErrTooLarge
+		return tooLarge
+	}
+	return err
+}
+
+func (k *Cache) fetchLock(l *load) error {
+	lock, read, err := k.client.GetLock(k.life, l.key.path)
+	if err != nil {
+		return err
+	}
+	l.add(lock)
+	l.at = positionsOf(read)
+	l.last = l.at
+	return nil
+}
+
+// fetchList stops early once the list exceeds maxBytes.
+func (k *Cache) fetchList(l *load, maxBytes int) error {
+	listing := k.client.ListLocks(k.life, l.key.path)
 	for lock, err := range listing.All() {
 		if err != nil {
 			return err
@@ -54,17 +74,10 @@ func (k *Cache) fetch(l *load, maxBytes int) error {
 		if len(l.locks) == 0 {
 			l.at = positionsOf(listing.Read())
 		}
-		if l.key.covers(key{path: lock.Path}) {
-			l.add(lock)
-		}
-		if !l.key.subtree || l.bytes > maxBytes {
+		l.add(lock)
+		if l.bytes > maxBytes {
 			break
 		}
-	}
-	if l.bytes > maxBytes {
-		err := invalid(l.key.path, "it needs more than %d bytes: raise cache.MaxBytes, or read fewer locks at once", maxBytes)
-		err.Reason = ErrTooLarge
-		return err
 	}
 	l.last = positionsOf(listing.Read())
 	if len(l.locks) == 0 {

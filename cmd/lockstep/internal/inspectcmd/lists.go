@@ -186,6 +186,6 @@ func printTrees(
 // checkReadAccess returns an error if the client may read no path at all. Nodes send such a client empty lists of sessions and
 // deadlocks, but refuse to list locks.
 func checkReadAccess(ctx context.Context, c multiread.LockLister, options []client.ReadOption) error {
-	_, _, err := multiread.Lock(ctx, c, "/", options...)
+	_, err := multiread.Probe(ctx, c, "/", options...)
 	return err
 }

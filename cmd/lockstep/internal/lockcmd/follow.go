@@ -9,7 +9,6 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/multiread"
 )
 
 // followValue prints the value of a lock, and then each change, until ctx ends.
@@ -23,7 +22,7 @@ func followValue(ctx context.Context, conn *cli.Connector, out cli.Output, path 
 	defer c.Close()
 	reading, cancel := context.WithTimeout(ctx, conn.Timeout)
 	defer cancel()
-	lock, read, err := multiread.Lock(reading, c, path, flags.Options()...)
+	lock, read, err := c.GetLock(reading, path, flags.Options()...)
 	if err != nil {
 		return err
 	}

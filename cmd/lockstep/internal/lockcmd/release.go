@@ -15,7 +15,6 @@ import (
 	"lockstep/client/inspect"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/multiread"
 	"lockstep/cmd/lockstep/internal/subtree"
 )
 
@@ -144,7 +143,7 @@ func reportRelatedHolders(ctx context.Context, out cli.Output, c *client.Client,
 
 // release revokes the grants and waits until they have ended.
 func release(ctx context.Context, out cli.Output, c *client.Client, path string, f releaseFlags) ([]render.Released, error) {
-	lock, read, err := multiread.Lock(ctx, c, path)
+	lock, read, err := c.GetLock(ctx, path)
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +198,7 @@ func willEnd(r render.Released) bool { return !r.Ended && !r.Endless() }
 // as held until it is known to have ended.
 func awaitEnds(ctx context.Context, out cli.Output, c *client.Client, path string, released []render.Released) error {
 	for first := true; slices.ContainsFunc(released, willEnd) && cli.Sleep(ctx, cli.PollInterval); first = false {
-		lock, _, err := multiread.Lock(ctx, c, path)
+		lock, _, err := c.GetLock(ctx, path)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the wait is over, and the caller reports the grants that have not ended
 		}

@@ -12,7 +12,6 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/multiread"
 	"lockstep/cmd/lockstep/internal/subtree"
 	"lockstep/internal/prose"
 )
@@ -51,7 +50,7 @@ error. After a long one, it may skip to the present value.` + cli.StaleHelp,
 	flags := cli.AddReadFlags(conn, cmd)
 	follow := cmd.Flags().BoolP("follow", "f", false, "keep running, and print each new value")
 	get := conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
-		lock, read, err := multiread.Lock(ctx, c, args[0], flags.Options()...)
+		lock, read, err := c.GetLock(ctx, args[0], flags.Options()...)
 		if err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ func Owners(ctx context.Context, c *client.Client, prefix string, options ...cli
 	if err != nil || len(all) == 1 || prefix == "/" || isSpread(ctx, all, prefix) {
 		return all, err
 	}
-	_, read, err := Lock(ctx, c, prefix, options...) // it follows the routes, also without a quorum if the options allow that
+	read, err := Probe(ctx, c, prefix, options...) // it follows the routes, also without a quorum if the options allow that
 	if err != nil {
 		return nil, err
 	}

@@ -19,14 +19,11 @@ type LockLister interface {
 	ListLocks(ctx context.Context, prefix string, opts ...client.ReadOption) *client.List[client.LockInfo]
 }
 
-// Lock returns the lock at a path, or the zero value if it is unused, and which node answered.
-func Lock(ctx context.Context, c LockLister, path string, options ...client.ReadOption) (client.LockInfo, client.ReadInfo, error) {
-	list := c.ListLocks(ctx, path, append(slices.Clip(options), client.ReadPageSize(1))...)
-	for l, err := range list.All() {
-		if err != nil || l.Path == path {
-			return l, list.Read(), err
-		}
-		break // the lock itself comes first
+// Probe checks that a prefix can be listed, and returns which node responded.
+func Probe(ctx context.Context, c LockLister, prefix string, options ...client.ReadOption) (client.ReadInfo, error) {
+	list := c.ListLocks(ctx, prefix, append(slices.Clip(options), client.ReadPageSize(1))...)
+	for _, err := range list.All() {
+		return list.Read(), err
 	}
-	return client.LockInfo{}, list.Read(), nil
+	return list.Read(), nil
 }

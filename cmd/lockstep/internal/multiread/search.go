@@ -60,7 +60,7 @@ func allLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, opti
 		l.Read = found.Read
 		for _, lock := range found.Locks {
 			if lock.MoreHolders > 0 {
-				whole, _, err := Lock(ctx, c, lock.Path, options...)
+				whole, _, err := c.GetLock(ctx, lock.Path, options...)
 				if err != nil {
 					return l, err
 				}
