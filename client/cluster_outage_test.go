@@ -110,7 +110,7 @@ func TestNestedDoWithTheSameOwner(t *testing.T) {
 	withCut(t, func(t *testing.T, _ *clienttest.Cluster, cl *client.Client, _ func()) {
 		inner := func(context.Context, *client.Grant) error { return nil }
 		require.NoError(t, cl.Do(t.Context(), "/orders", func(ctx context.Context, g *client.Grant) error {
-			return cl.Do(ctx, "/orders/42", inner, client.WithOwner(g.Owner()))
+			return cl.Do(ctx, "/orders/42", inner, client.Within(g))
 		}))
 	})
 }

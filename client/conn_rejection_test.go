@@ -85,7 +85,7 @@ func TestHolderLearnsThatItsCertificateIsRevoked(t *testing.T) {
 
 		<-grant.Context().Done()
 		lost := context.Cause(grant.Context())
-		require.ErrorIs(t, lost, client.ErrLost)
+		require.ErrorIs(t, lost, client.ReasonJeopardy)
 		require.ErrorIs(t, lost, client.ErrNotPermitted)
 		assert.ErrorContains(t, lost, "are revoked: ask an operator for a new one")
 		assert.ErrorContains(t, session.Rejection(), "are revoked")

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -19,9 +20,9 @@ func TestEndDropsUnsentRequests(t *testing.T) {
 		s.net.CutConnections("c1", "n1")
 		pass(time.Second)
 		acquiring := make(chan error, maxOutstanding+1)
-		for range maxOutstanding + 1 { // one more than the window allows
+		for i := range maxOutstanding + 1 { // one more than the window allows
 			go func() {
-				_, err := session.Lock("/a", WithOwner(7)).Acquire(context.Background())
+				_, err := session.Lock(fmt.Sprint("/", i)).Acquire(context.Background())
 				acquiring <- err
 			}()
 		}

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -41,8 +42,9 @@ func TestReentrantAcquiresShareTheGrant(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		session := s.connect(t, "c").session(t)
-		lock := session.Lock("/a", WithOwner(7))
-		first, second := acquired(t, lock), acquired(t, lock)
+		lock := session.Lock("/a")
+		first := acquired(t, lock)
+		second := acquired(t, lock, Within(first), Reentrant())
 		assert.Equal(t, first.Token(), second.Token())
 		require.NoError(t, first.Release(t.Context()))
 		assert.False(t, first.Held())
@@ -91,10 +93,6 @@ func TestHandlesOfOneSessionExcludeEachOther(t *testing.T) {
 		var e *Error
 		require.ErrorAs(t, err, &e)
 		assert.Equal(t, session.ID(), e.Holder.Session)
-
-		same := session.Lock("/b", WithOwner(5))
-		acquired(t, same)
-		acquired(t, session.Lock("/b", WithOwner(5)))
 	})
 }
 
@@ -296,8 +294,8 @@ func TestLockedOutOfTheWindowRequestsWaitTheirTurn(t *testing.T) {
 			}
 		})
 		var waiting []<-chan outcome
-		for range maxOutstanding + 20 {
-			waiting = append(waiting, inBackground(t.Context(), session.Lock("/a", WithMode(ModeShared))))
+		for i := range maxOutstanding + 20 {
+			waiting = append(waiting, inBackground(t.Context(), session.Lock(fmt.Sprint("/", i))))
 		}
 		s.with(func() { assert.Equal(t, maxOutstanding, held); s.intercept = nil })
 		s.net.CutConnections("c", "n1")
@@ -372,53 +370,26 @@ func TestReleaseGoesOnInTheBackground(t *testing.T) {
 	})
 }
 
-// An owner acquires the lock again while its release is under way. If the acquire overtakes the
-// release, it re-enters the old grant. That must be a grant like any other, and nothing may be left
-// behind.
-func TestAcquireOvertakesTheReleaseBeforeIt(t *testing.T) {
+// The outer grant is released after the service has executed the reentry, but before its response arrives.
+func TestReentrySurvivesTheReleaseOfItsOuterGrant(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		lock := session.Lock("/a", WithOwner(7))
-		g := acquired(t, lock)
-		// This release has ended the validity, but its request is overtaken.
-		session.mu.Lock()
-		late := newRelease(g, nil)
-		g.release = late
-		g.detachLocked()
-		g.held.endValidityLocked(errReleased)
-		session.mu.Unlock()
-		require.False(t, g.Held())
-		again := acquired(t, lock)
-		assert.Equal(t, g.Token(), again.Token())
-		assert.True(t, again.Held())
-		assert.NoError(t, again.Context().Err())
-		assert.False(t, g.Held(), "what was given up does not come back")
-		session.mu.Lock()
-		late.issueLocked()
-		session.mu.Unlock()
-		require.NoError(t, g.Release(t.Context()), "waits for the late one")
-		assert.True(t, again.Held())
-		require.NoError(t, again.Release(t.Context()))
-		assert.Zero(t, s.holders("/a"))
-	})
-}
-
-// A client may learn of its grant after another worker has already re-entered and released it.
-func TestWaiterHearsOfItsGrantAfterARelease(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		first := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
-		lock := s.connect(t, "c").session(t).Lock("/a", WithOwner(7))
-		waiting := inBackground(t.Context(), lock)
+		lock := s.connect(t, "c").session(t).Lock("/a")
+		outer := acquired(t, lock)
+		s.with(func() {
+			s.intercept = func(f *lockstepv1.ClientFrame) bool {
+				if f.GetAcquire() != nil {
+					outer.beginRelease()
+				}
+				return false
+			}
+		})
+		inner := acquired(t, lock, Within(outer), Reentrant())
 		pass(time.Second)
-		s.with(func() { s.mute = true })
-		require.NoError(t, first.Release(t.Context()))
-		require.NoError(t, acquired(t, lock).Release(t.Context()))
-		got := <-waiting
-		require.NoError(t, got.err)
-		assert.True(t, got.grant.Held())
-		require.NoError(t, got.grant.Release(t.Context()))
+		assert.Equal(t, outer.Token(), inner.Token())
+		assert.True(t, inner.Held())
+		assert.False(t, outer.Held())
+		require.NoError(t, inner.Release(t.Context()))
 		assert.Zero(t, s.holders("/a"))
 	})
 }
@@ -450,6 +421,6 @@ func TestDo(t *testing.T) {
 			s.net.HealAll()
 			return context.Cause(ctx)
 		})
-		require.ErrorIs(t, err, ErrLost)
+		require.ErrorIs(t, err, ReasonJeopardy)
 	})
 }

@@ -167,18 +167,17 @@ func TestConversionOfAReentrantGrant(t *testing.T) {
 		c := start(t, nodestest.Config{})
 		cl, _ := c.connect(t)
 		s := session(t, cl)
-		first := acquire(t, s, "/a", client.WithMode(client.ModeShared), client.WithOwner(7))
-		second := acquire(t, s, "/a", client.WithMode(client.ModeShared), client.WithOwner(7))
+		first := acquire(t, s, "/a", client.WithMode(client.ModeShared))
+		second := acquire(t, s, "/a", client.WithMode(client.ModeShared), client.Within(first))
 		require.NoError(t, first.Upgrade(t.Context()))
 		assert.Equal(t, first.State().Token, second.State().Token)
-		third := acquire(t, s, "/a", client.WithOwner(7))
-		_, err := s.Lock("/a", client.WithMode(client.ModeShared), client.WithOwner(7)).TryAcquire(t.Context())
-		require.ErrorIs(t, err, client.ReasonConversion)
-		for _, g := range []*client.Grant{first, second, third} {
+		third := acquire(t, s, "/a", client.Within(second), client.Reentrant())
+		covered := acquire(t, s, "/a", client.WithMode(client.ModeShared), client.Within(third), client.Reentrant())
+		for _, g := range []*client.Grant{first, second, third, covered} {
 			require.True(t, g.Held())
 			require.NoError(t, g.Release(t.Context()))
 		}
-		_, err = s.Lock("/a", client.WithOwner(8)).TryAcquire(t.Context())
+		_, err := s.Lock("/a").TryAcquire(t.Context())
 		require.NoError(t, err)
 	})
 }

@@ -84,8 +84,8 @@ func TestNestedCallsOfAllKinds(t *testing.T) {
 			requireWaitsForItself(t, cl.Do(ctx, "/b", func(ctx context.Context, _ *client.Grant) error {
 				return cl.Do(ctx, "/a", nothing)
 			}), "/a", "two levels down")
-			require.NoError(t, cl.Do(ctx, "/a", nothing, client.WithOwner(g.Owner())), "the same owner")
-			require.NoError(t, cl.Do(ctx, "/a/b", nothing, client.WithOwner(g.Owner())), "the same owner below")
+			require.NoError(t, cl.Do(ctx, "/a", nothing, client.Within(g), client.Reentrant()), "the same owner")
+			require.NoError(t, cl.Do(ctx, "/a/b", nothing, client.Within(g)), "the same owner below")
 			require.NoError(t, elsewhere.Do(ctx, "/a", nothing), "in another cluster")
 			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", nothing) }()
 			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", nothing, client.WithWait(time.Minute)) }()
@@ -103,8 +103,6 @@ func TestNestedCallsOfAllKinds(t *testing.T) {
 			requireWaitsForItself(t, handle.Do(ctx, nothing), "/a", "a handle is not reentrant")
 			return nil
 		}))
-		reentrant := s.Lock("/a", client.WithOwner(1))
-		require.NoError(t, reentrant.Do(ctx, func(ctx context.Context, _ *client.Grant) error { return reentrant.Do(ctx, nothing) }))
 
 		both := s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}})
 		require.NoError(t, both.Do(ctx, func(ctx context.Context, g *client.Grants) error {
@@ -120,7 +118,7 @@ func TestNestedCallsOfAllKinds(t *testing.T) {
 					requireWaitsForItself(t, cl.Do(ctx, "/pool", nothing, one), "/pool", "permits add up")
 					return nil
 				}, one)
-			}, one, client.WithOwner(g.Owner()))
+			}, one, client.Within(g), client.Reentrant())
 		}, one))
 	})
 }

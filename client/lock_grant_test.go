@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"log/slog"
+	"runtime"
 	"testing"
 	"time"
 
@@ -81,10 +83,35 @@ func TestReentryKeepsTheHold(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		session := s.connect(t, "c").session(t)
-		lock := session.Lock("/a", WithOwner(7), WithHold(5*time.Second))
+		lock := session.Lock("/a", WithHold(5*time.Second))
 		first := acquired(t, lock)
 		until := first.HeldUntil()
 		pass(2 * time.Second)
-		assert.Equal(t, until, acquired(t, lock).HeldUntil())
+		assert.Equal(t, until, acquired(t, lock, Within(first), Reentrant()).HeldUntil())
+	})
+}
+
+type lineWriter chan string
+
+func (w lineWriter) Write(p []byte) (int, error) {
+	w <- string(p)
+	return len(p), nil
+}
+
+func TestDroppedGrantWarnsAndStaysHeld(t *testing.T) {
+	warnings := make(lineWriter, 1) // cleanups run outside the synctest bubble
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		c := s.connect(t, "c", func(cfg *Config) { cfg.TTL = 5 * time.Second })
+		c.home.deps.droppedLog = slog.New(slog.NewTextHandler(warnings, nil))
+		g, err := c.Acquire(t.Context(), "/a")
+		require.NoError(t, err)
+		assert.Equal(t, 5*time.Second, g.Session().TTL())
+		for len(warnings) == 0 {
+			runtime.GC()
+		}
+		assert.Contains(t, <-warnings, "path=/a acquired_at=")
+		pass(time.Minute)
+		assert.Equal(t, 1, s.holders("/a"))
 	})
 }

@@ -58,6 +58,7 @@ func TestRevocationIsFoundInTheState(t *testing.T) {
 		s.revocation("/a", g.Token())
 		pass(3 * time.Second)
 		assert.False(t, g.Held())
+		pass(g.Session().Grace())
 		assert.Equal(t, 0, s.holders("/a"))
 		pass(10 * time.Second)
 		assert.Equal(t, 1, *responses, "answered once")
@@ -65,14 +66,15 @@ func TestRevocationIsFoundInTheState(t *testing.T) {
 }
 
 func TestHolderYields(t *testing.T) {
+	const margin = 4 * time.Second
 	for name, c := range map[string]struct {
 		takes    time.Duration
 		releases bool
 		want     time.Duration
 	}{
-		"in time":            {2 * time.Second, false, 2 * time.Second},
+		"in time":            {2 * time.Second, false, 2*time.Second + margin},
 		"with a release":     {2 * time.Second, true, 2 * time.Second},
-		"longer than it may": {time.Hour, false, 7 * time.Second},
+		"longer than it may": {time.Hour, false, 7*time.Second + margin},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T) {
@@ -107,24 +109,18 @@ func TestLockIsAcquiredAnewAfterItWasRevoked(t *testing.T) {
 		s := newService(t, "n1")
 		lock := s.connect(t, "a").session(t).Lock("/a", WithOwner(7))
 		g := acquired(t, lock)
-		rejections := 0
 		s.with(func() {
-			s.swallow = func(f *lockstepv1.NodeFrame) bool {
-				if f.GetRejection().GetReason() == lockstepv1.Reason_REASON_REVOKED {
-					rejections++
-				}
-				return false
-			}
 			// The service learns late that the grant was given up.
 			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetRevocationSeen() != nil }
 		})
 		s.revocation("/a", g.Token())
 		synctest.Wait()
 		require.False(t, g.Held())
+		require.ErrorIs(t, g.Release(t.Context()), ErrLost)
 		again := inBackground(t.Context(), lock)
 		pass(time.Second)
 		s.with(func() {
-			assert.Positive(t, rejections)
+			assert.Empty(t, again)
 			s.intercept = nil
 		})
 		s.net.CutConnections("a", "n1") // the client resends the dropped request
@@ -139,14 +135,14 @@ func TestWhoHoldsARevokedLockMayNotEnterItAgain(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		yielding, yielded := make(chan struct{}), make(chan struct{})
-		lock := s.connect(t, "a").session(t).Lock("/a", WithOwner(7), WithYield(5*time.Second, func(context.Context, *Grant) {
+		lock := s.connect(t, "a").session(t).Lock("/a", WithYield(5*time.Second, func(context.Context, *Grant) {
 			close(yielding)
 			<-yielded
 		}))
 		g := acquired(t, lock)
 		s.revocation("/a", g.Token())
 		<-yielding
-		_, err := lock.Acquire(t.Context())
+		_, err := lock.Acquire(t.Context(), Within(g), Reentrant())
 		require.ErrorIs(t, err, ReasonRevoked)
 		assert.True(t, g.Held())
 		close(yielded)

@@ -33,20 +33,19 @@ func TestOlderOwnerGetsWhatAYoungerOneHolds(t *testing.T) {
 		two, _ := c.connect(t)
 		a, b := session(t, one), session(t, two)
 		require.NoError(t, admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksWoundWait)))
-		elder, younger := client.WithOwner(7), client.WithOwner(8)
-		x, err := a.Lock("/x", elder).Acquire(t.Context())
+		x, err := a.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
 		const work = 2 * time.Second
-		y, err := b.Lock("/y", younger, client.WithYield(time.Minute, func(_ context.Context, g *client.Grant) {
+		y, err := b.Lock("/y", client.WithYield(time.Minute, func(_ context.Context, g *client.Grant) {
 			assert.NoError(t, g.Context().Err(), "it is held while its holder brings its work to an end")
 			mono.Sleep(work)
 		})).Acquire(t.Context())
 		require.NoError(t, err)
-		waits := acquiring(t, b.Lock("/x", younger))
+		waits := acquiring(t, b.Lock("/x", client.Within(y)))
 		mono.Sleep(time.Second)
 
 		asked := mono.Now()
-		require.NoError(t, <-acquiring(t, a.Lock("/y", elder)))
+		require.NoError(t, <-acquiring(t, a.Lock("/y", client.Within(x))))
 		assert.GreaterOrEqual(t, mono.Since(asked), work)
 		assert.ErrorIs(t, context.Cause(y.Context()), client.ReasonRevoked)
 		require.NoError(t, x.Release(t.Context()))
@@ -62,9 +61,7 @@ func TestYoungerOwnerLosesItsPlace(t *testing.T) {
 		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksWoundWait)))
 		x, err := s.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
-		elder := client.WithOwner(70)
-		_, err = s.Lock("/y", elder).Acquire(t.Context())
-		require.NoError(t, err)
+		elder := client.Within(acquire(t, s, "/y"))
 		younger := acquiring(t, s.Lock("/x"))
 		mono.Sleep(time.Second)
 		got := acquiring(t, s.Lock("/x", elder))
@@ -105,9 +102,7 @@ func TestOwnerThatGaveWayHasItsTurn(t *testing.T) {
 			patient := s.Lock("/x")
 			losses := 0
 			for i := range rounds {
-				newcomer := client.WithOwner(client.OwnerID(i + 1))
-				_, err := s.Lock(fmt.Sprintf("/begun/%d", i), newcomer).Acquire(t.Context())
-				require.NoError(t, err)
+				newcomer := client.Within(acquire(t, s, fmt.Sprintf("/begun/%d", i)))
 				g, err := patient.Acquire(t.Context())
 				require.NoError(t, err)
 				x := s.Lock("/x", newcomer)

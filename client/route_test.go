@@ -295,7 +295,7 @@ func TestRouting_NestedWaitInAnotherClusterNeedsALimit(t *testing.T) {
 			err := c.Do(ctx, "/orders/1", nothing)
 			require.ErrorIs(t, err, client.ReasonCrossShard)
 			require.ErrorContains(t, err, "under /users/1 of cluster a, and would wait in cluster b")
-			require.NoError(t, c.Do(ctx, "/orders/1", nothing, client.WithWait(time.Second), client.WithOwner(g.Owner())))
+			require.NoError(t, c.Do(ctx, "/orders/1", nothing, client.WithWait(time.Second), client.Within(g)))
 			require.NoError(t, c.Do(context.WithoutCancel(ctx), "/orders/1", nothing))
 			limited, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()

@@ -42,14 +42,13 @@ func TestYoungestOfADeadlockIsTold(t *testing.T) {
 		a, b := session(t, one), session(t, two)
 		require.NoError(t,
 			admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksDetect), admin.RulePolicy(client.PolicyPriority)))
-		elder, younger := client.WithOwner(7), client.WithOwner(8)
-		_, err := a.Lock("/x", elder).Acquire(t.Context())
+		x, err := a.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
-		held, err := b.Lock("/y", younger).Acquire(t.Context())
+		held, err := b.Lock("/y").Acquire(t.Context())
 		require.NoError(t, err)
 		got := make(chan error, 1)
 		go func() {
-			_, err := a.Lock("/y", elder).Acquire(t.Context(), client.WithPriority(3))
+			_, err := a.Lock("/y", client.Within(x)).Acquire(t.Context(), client.WithPriority(3))
 			got <- err
 		}()
 		require.Eventually(t, func() bool { // virtual time
@@ -58,7 +57,7 @@ func TestYoungestOfADeadlockIsTold(t *testing.T) {
 			}
 			return false
 		}, time.Minute, 100*time.Millisecond)
-		_, err = b.Lock("/x", younger).Acquire(t.Context())
+		_, err = b.Lock("/x", client.Within(held)).Acquire(t.Context())
 		require.ErrorIs(t, err, client.ReasonDeadlock)
 		assert.ErrorContains(t, err, "waits for /x")
 		require.NoError(t, held.Release(t.Context()))

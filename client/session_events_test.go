@@ -178,38 +178,9 @@ func TestRejectedChoresAreRepeated(t *testing.T) {
 			}
 		})
 		s.revocation("/a", g.Token())
-		pass(3 * DefaultConfig().BackoffMax)
+		pass(3*DefaultConfig().BackoffMax + g.Session().Grace())
 		assert.Zero(t, s.holders("/a"))
 		s.with(func() { assert.Equal(t, [2]int{2, 2}, [2]int{states, reports}) })
-	})
-}
-
-// A hold was granted after a wait. Before the client knows its rest, the owner re-enters the grant without asking for a hold.
-func TestReentryBeforeTheHoldIsKnown(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		blockers := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
-		session := s.connect(t, "c").session(t)
-		first := inBackground(t.Context(), session.Lock("/a", WithOwner(1), WithHold(time.Minute)))
-		var validate *lockstepv1.ClientFrame
-		s.with(func() {
-			s.intercept = func(f *lockstepv1.ClientFrame) bool {
-				if f.GetValidate() != nil {
-					validate = f
-				}
-				return validate == f
-			}
-		})
-		require.NoError(t, blockers.Release(t.Context()))
-		pass(100 * time.Millisecond)
-		second := inBackground(t.Context(), session.Lock("/a", WithOwner(1)))
-		pass(100 * time.Millisecond)
-		var stream *fakeStream
-		s.with(func() { s.intercept, stream = nil, s.sessions[uint64(session.ID())].on })
-		stream.request("n1", validate)
-		pass(100 * time.Millisecond)
-		require.NoError(t, returned(t, first).err)
-		require.NoError(t, returned(t, second).err)
 	})
 }
 

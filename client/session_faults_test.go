@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -95,18 +96,22 @@ func TestFullWindowOfUnknownOutcomes(t *testing.T) {
 			s.swallow = func(*lockstepv1.NodeFrame) bool { return true }
 		})
 		var waiting []<-chan outcome
-		for range maxOutstanding {
-			waiting = append(waiting, inBackground(t.Context(), session.Lock("/a", WithMode(ModeShared))))
+		for i := range maxOutstanding {
+			waiting = append(waiting, inBackground(t.Context(), session.Lock(fmt.Sprint("/", i))))
 		}
 		for _, w := range waiting {
 			require.ErrorIs(t, (<-w).err, ErrOutcomeUnknown)
 		}
-		require.Equal(t, maxOutstanding, s.holders("/a"))
+		for i := range maxOutstanding {
+			require.Equal(t, 1, s.holders(fmt.Sprint("/", i)))
+		}
 		s.with(func() { s.swallow = nil })
 		s.net.CutConnections("c", "n1")
 		acquired(t, session.Lock("/b"))
 		pass(5 * time.Second)
-		assert.Zero(t, s.holders("/a"))
+		for i := range maxOutstanding {
+			assert.Zero(t, s.holders(fmt.Sprint("/", i)))
+		}
 		assert.Equal(t, session.window.last, session.window.acked)
 		s.exactlyOnce(t)
 	})

@@ -108,7 +108,11 @@ type counter struct {
 // effect twice or not at all.
 func (k *counter) round(ctx context.Context) error {
 	for range 3 {
-		g, err := k.session.Lock(k.path, client.WithOwner(1)).Acquire(ctx)
+		var outer *client.Grant
+		if n := len(k.grants); n > 0 {
+			outer = k.grants[n-1]
+		}
+		g, err := k.session.Lock(k.path, client.Within(outer), client.Reentrant()).Acquire(ctx)
 		if err != nil {
 			return fmt.Errorf("acquire in round %d: %w", k.rounds, err)
 		}

@@ -138,9 +138,9 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 		require.NoError(t, err)
 		grants = append(grants, g)
 	}
-	again, err := first.Lock("/e2e/twice", client.WithOwner(7)).Acquire(ctx)
+	again, err := first.Lock("/e2e/twice").Acquire(ctx)
 	require.NoError(t, err)
-	_, err = first.Lock("/e2e/twice", client.WithOwner(7)).Acquire(ctx)
+	_, err = first.Lock("/e2e/twice", client.Within(again), client.Reentrant()).Acquire(ctx)
 	require.NoError(t, err)
 	waited := make(chan *client.Grant, 4)
 	for i := range 4 {

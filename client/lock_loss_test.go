@@ -1,0 +1,125 @@
+package client_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/barrier"
+	"lockstep/client/clienttest"
+	"lockstep/client/election"
+)
+
+const stopMargin = 4 * time.Second
+
+func TestLossIsFinalAlthoughTheSessionRecovers(t *testing.T) {
+	for name, obtain := range map[string]func(*testing.T, *client.Client) *client.Grant{
+		"default session": func(t *testing.T, cl *client.Client) *client.Grant {
+			t.Helper()
+			g, err := cl.Acquire(t.Context(), "/a")
+			require.NoError(t, err)
+			return g
+		},
+		"election in an explicit session": func(t *testing.T, cl *client.Client) *client.Grant {
+			t.Helper()
+			term, err := election.New(session(t, cl), "/a").Campaign(t.Context(), []byte("me"))
+			require.NoError(t, err)
+			return term.Grant()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func()) {
+				g, other := obtain(t, cl), c.Session(t)
+				cut()
+				<-g.Context().Done()
+				lostAt := mono.Now()
+				c.Net().HealAll()
+				acquire(t, other, "/a", client.WithWait(time.Minute))
+				assert.GreaterOrEqual(t, mono.Since(lostAt), stopMargin)
+				assert.Equal(t, client.StateAlive, g.Session().State())
+				require.ErrorIs(t, g.Release(t.Context()), client.ErrLost)
+				require.ErrorIs(t, cl.Do(t.Context(), "/b", nothing, client.Within(g)), client.ErrLost)
+			})
+		})
+	}
+}
+
+func TestUnrequestedReleaseWaitsForTheWork(t *testing.T) {
+	for _, cause := range []string{"close", "revocation", "session end"} {
+		for _, work := range []time.Duration{2 * time.Second, time.Minute} {
+			t.Run(cause+"/"+work.String(), func(t *testing.T) {
+				withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+					other := c.Session(t)
+					var holder client.Holder = cl
+					if cause == "session end" {
+						holder = session(t, cl)
+					}
+					granted, done := make(chan *client.Grant), make(chan error, 1)
+					go func() {
+						done <- holder.Do(t.Context(), "/a", func(ctx context.Context, g *client.Grant) error {
+							granted <- g
+							<-ctx.Done()
+							mono.Sleep(work)
+							return nil
+						})
+					}()
+					g := <-granted
+					began := mono.Now()
+					switch cause {
+					case "close":
+						require.NoError(t, cl.Close())
+					case "session end":
+						require.NoError(t, g.Session().End(t.Context()))
+					default:
+						_, err := admin.InSession(other).Revoke(t.Context(), "/a", g.Token())
+						require.NoError(t, err)
+					}
+					acquire(t, other, "/a")
+					assert.InDelta(t, min(work, stopMargin).Seconds(), mono.Since(began).Seconds(), 0.5)
+					require.ErrorIs(t, <-done, client.ErrLost)
+				})
+			})
+		}
+	}
+}
+
+func TestHoldLimitIsSignaledAMarginEarly(t *testing.T) {
+	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+		g, err := cl.Acquire(t.Context(), "/a", client.WithHold(6*time.Second))
+		require.NoError(t, err)
+		<-g.Context().Done()
+		lostAt := mono.Now()
+		require.ErrorIs(t, g.Extend(t.Context(), time.Minute), client.ErrLost)
+		acquire(t, c.Session(t), "/a")
+		assert.GreaterOrEqual(t, mono.Since(lostAt), time.Second)
+	})
+}
+
+func TestDoReportsALossAfterItsContextEnded(t *testing.T) {
+	withCut(t, func(t *testing.T, _ *clienttest.Cluster, cl *client.Client, cut func()) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		require.ErrorIs(t, cl.Do(ctx, "/a", func(context.Context, *client.Grant) error {
+			cancel()
+			cut()
+			mono.Sleep(15 * time.Second)
+			return nil
+		}), client.ErrLost)
+	})
+}
+
+func TestDoubleBarrierReportsALossWhileWaiting(t *testing.T) {
+	withCut(t, func(t *testing.T, _ *clienttest.Cluster, cl *client.Client, cut func()) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		mono.AfterFunc(5*time.Second, cut)
+		_, err := barrier.NewDouble("/barrier", 2).Enter(ctx, cl, nil)
+		require.ErrorIs(t, err, client.ErrLost)
+		require.NoError(t, ctx.Err())
+	})
+}
