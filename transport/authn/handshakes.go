@@ -36,6 +36,8 @@ const (
 	maxWaiting = maxHandshakes * int64(WeightQUIC)
 	// maxYielding is how many handshakes may start per pass through the scheduler's run queue.
 	maxYielding = 4
+	// minCPUWait is how long a handshake may wait for the CPU even if other limits used up its time.
+	minCPUWait = 100 * time.Millisecond
 	// overloadThreshold is the number of handshakes at which address validation begins.
 	overloadThreshold = 16
 )

@@ -106,14 +106,14 @@ func (a *Incoming) awaitCPU(deadline time.Time, giveUp <-chan struct{}) error {
 	return nil
 }
 
-// acquireYieldSlot accepts a free slot even after the deadline. The caller must not hold mu.
+// acquireYieldSlot reports whether a slot became free in time. The caller must not hold mu.
 func (h *handshakes) acquireYieldSlot(deadline time.Time, giveUp <-chan struct{}) bool {
 	select {
 	case h.yielding <- struct{}{}:
 		return true
 	default:
 	}
-	timer := h.clock.NewTimer(h.clock.Until(deadline))
+	timer := h.clock.NewTimer(max(h.clock.Until(deadline), minCPUWait))
 	defer timer.Stop()
 	select {
 	case h.yielding <- struct{}{}:
