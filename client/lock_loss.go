@@ -39,6 +39,7 @@ func (h *held) checkLocked(now validity.Reading) error {
 		why.Detail, why.Reason = "the session is being ended", ReasonReleased
 		if s.isDefault {
 			why.Reason = ReasonClosed
+			h.endCause = why // so that Release reports the loss, too
 		}
 		h.invalidateLocked(why)
 		return why
