@@ -26,7 +26,7 @@ func TestSecondChildIsRejected(t *testing.T) {
 		c := s.open("")
 		outer, rival := c.Hold("lock /outer"), c.Hold("lock /a")
 		requireRejected := func() {
-			for _, request := range []string{"/a", "/b", "/a reentrant", "/outer reentrant"} {
+			for _, request := range []string{"/outer reentrant", "/a reentrant", "/a", "/b"} {
 				message := c.Start("lock %s within=%s", request, outer).Expect("error Rejected second_child")
 				require.Contains(s, message, "independent", "the error must show the alternatives")
 			}

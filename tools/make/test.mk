@@ -17,7 +17,7 @@ E2E_PACKAGES = $(call nonempty,e2e packages,$(shell $(GO) list ./e2e/... | grep 
 PROPERTY_PACKAGES = $(call nonempty,property tests,$(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestProp' .))))
 
 .PHONY: unit-short smoke selected unit properties hunt-properties race race-all cover fuzz alerts
-.PHONY: e2e e2e-ci conformance conformance-ci languages redis-clients redis-failover kubernetes browser screenshots
+.PHONY: e2e e2e-ci conformance conformance-ci mutants-clients languages redis-clients redis-failover kubernetes browser screenshots
 
 unit-short: ## the quick unit tests
 	@$(GO_TEST) -short -timeout 10m $(UNIT_PACKAGES) | $(REPORT)
@@ -76,13 +76,17 @@ e2e-ci: STRICT := 1
 e2e-ci: service ## the end-to-end tests for CI: curl, Python, leader kills, an upgrade, the CLI
 	@$(E2E) -run 'Readme|ServesHTTP|Curl|LeaderKilled|Upgrade|CommandLine$$' -skip '/docs' ./e2e | $(REPORT)
 
-conformance conformance-ci: client/typescript/node_modules/.package-lock.json
+conformance conformance-ci mutants-clients: client/typescript/node_modules/.package-lock.json
 conformance: service ## all client scenarios, and 1,000 random programs per client (SEED=n generates others)
 	@$(E2E) ./e2e/conformance -seed $(or $(SEED),0) | $(REPORT)
 
 conformance-ci: STRICT := 1
 conformance-ci: service ## the quick client scenarios, and 75 random programs per client
 	@$(E2E) -short ./e2e/conformance | $(REPORT)
+
+mutants-clients: service ## check that the conformance suite catches known client bugs
+	@$(GO) test -vet=off -c -o $(BIN)/conformance.test ./e2e/conformance
+	@$(SCRIPTS)/mutants-clients.sh '$(RUN)'
 
 languages: service ## run every example in docs/languages.md; needs cargo and dotnet
 	@LOCKSTEP_E2E_ALL_LANGUAGES=1 $(E2E) -run '^TestExamplesOfEveryLanguage$$' ./e2e | $(REPORT)

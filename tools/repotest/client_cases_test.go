@@ -2,6 +2,7 @@ package repotest
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -30,5 +31,16 @@ func TestClientCasesMatchTheSuite(t *testing.T) {
 		for _, test := range regexp.MustCompile(`func (Test\w+)\(t `).FindAllStringSubmatch(string(source), -1) {
 			assert.True(t, strings.Contains(string(page), "["+test[1]+"]"), "docs/client-cases.md has no row for %s", test[1])
 		}
+	}
+}
+
+func TestClientMutantsApply(t *testing.T) {
+	chdirToRoot(t)
+	patches, err := filepath.Glob("e2e/conformance/testdata/mutants/*.patch")
+	require.NoError(t, err)
+	require.NotEmpty(t, patches)
+	for _, patch := range patches {
+		output, err := exec.CommandContext(t.Context(), "git", "apply", "--check", patch).CombinedOutput()
+		assert.NoError(t, err, "%s: %s", patch, output)
 	}
 }
