@@ -3,10 +3,12 @@
 package conformance
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -34,15 +36,33 @@ func runFederated(t *testing.T, body func(*scenario, harness.Federation)) {
 
 func (s *scenario) move(prefix, to string) { s.cli("routes move " + prefix + " --to " + to) }
 
-// abandonMove leaves a move unfinished at a phase.
-func (s *scenario) abandonMove(prefix, to string, phase federation.Phase) {
-	mover := s.cluster.Client(s.T)
-	options := federation.MoveOptions{Progress: func(step federation.Step) {
-		if step.Phase == phase {
-			_ = mover.Close()
+// stallMove starts a move, and keeps it in a phase until finish is called.
+func (s *scenario) stallMove(prefix, to string, phase federation.Phase) (finish func()) {
+	resumed, resume := context.WithCancel(s.Context())
+	if phase == federation.PhaseDraining { // a blocked mover's drain would expire
+		blocker, err := s.observer.Acquire(s.Context(), prefix+"/blocker")
+		require.NoError(s, err)
+		context.AfterFunc(resumed, func() { _ = blocker.Release(s.Context()) })
+	}
+	var reached atomic.Bool
+	options := federation.MoveOptions{Pause: time.Minute, Progress: func(step federation.Step) {
+		if step.Phase != phase {
+			return
+		}
+		reached.Store(true)
+		if phase != federation.PhaseDraining {
+			<-resumed.Done()
 		}
 	}}
-	require.Error(s, federation.New(mover).Move(s.Context(), routes.Range{Prefix: prefix}, to, options))
+	moved := make(chan error, 1)
+	go func() {
+		moved <- federation.New(s.observer).Move(s.Context(), routes.Range{Prefix: prefix}, to, options)
+	}()
+	harness.Eventually(s.T, "the phase "+string(phase), reached.Load)
+	return func() {
+		resume()
+		require.NoError(s, <-moved)
+	}
 }
 
 func (s *scenario) freeze(c *harness.Cluster) (thaw func()) {
@@ -141,14 +161,14 @@ func TestMoveCountsAsWaiting(t *testing.T) {
 		for i, phase := range []federation.Phase{federation.PhaseDraining, federation.PhaseGiven} {
 			to := []string{"b", "a"}[i]
 			c.complete("lock /moving/a wait=0")
-			s.abandonMove("/moving", to, phase)
+			finish := s.stallMove("/moving", to, phase)
 			try, allow := c.Start("lock /moving/a wait=0"), c.Start("allow /moving/rate %s", generousRate)
 			unlimited, limited := c.Start("lock /moving/b"), c.Start("lock /moving/c wait=60")
 			write, read := c.Start("set /moving/d value=v"), c.Start("get /moving/a")
 			c.Start("lock /moving/e wait=1").Expect("error NotAcquired moving")
 			try.Expect("error Unavailable moving")
 			allow.Expect("error Unavailable moving")
-			s.move("/moving", to)
+			finish()
 			unlimited.Held().Release()
 			limited.Held().Release()
 			write.Expect("ok")
@@ -244,6 +264,7 @@ func TestFrozenClusterDelaysNoOther(t *testing.T) {
 			busy.complete("lock /%s/x", frozen)
 			busy.complete("lock /%s/x", healthy)
 			idle.complete("lock /%s/x", frozen) // it has never used the healthy cluster
+			time.Sleep(2 * time.Second)         // a new client loads the routing table in the background
 			thaw := s.freeze(f[frozen])
 			for round := range 16 { // until well after the circuit breakers have opened
 				for range 8 {

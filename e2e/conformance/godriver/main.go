@@ -109,6 +109,7 @@ var errorNames = []struct {
 	{client.ReasonValueChanged, "ValueChanged version"},
 	{client.ReasonSecondChild, "Rejected second_child"},
 	{client.ReasonCrossShard, "Rejected cross_shard"},
+	{client.ReasonMoved, "Rejected cross_shard"}, // from a multi-lock request, whose session belongs to one cluster
 	{client.ReasonSpread, "Rejected spread"},
 	{client.ErrInvalid, "Rejected invalid"},
 	{client.ErrNotPermitted, "Denied "},
