@@ -35,7 +35,7 @@ type release struct {
 //   - [ErrLost] without it: the grant was lost earlier, and the lock is now released.
 //   - [ErrOutcomeUnknown]: ctx or the request timeout ended first. The request continues in the background. Call
 //     Release again to learn the outcome.
-//   - [ErrSessionExpired]: the session has ended.
+//   - [ErrSessionExpired]: the session has ended. For a grant of [Client.Acquire], the error is also ErrLost.
 func (g *Grant) Release(ctx context.Context) error { return g.awaitRelease(ctx, g.beginRelease()) }
 
 // beginRelease ends the validity and sends the release. The channel delivers the outcome, or why it
@@ -48,7 +48,7 @@ func (g *Grant) beginRelease() chan error {
 	switch {
 	case r == nil && s.cause != nil:
 		g.detachLocked()
-		done <- sessionError("release", g.Path(), s.cause)
+		done <- g.expiryAsLoss(sessionError("release", g.Path(), s.cause))
 		return done
 	case r == nil && !g.held.releasableLocked():
 		g.detachLocked()
@@ -67,6 +67,14 @@ func (g *Grant) beginRelease() chan error {
 	}
 	r.waiters = append(r.waiters, done)
 	return done
+}
+
+// expiryAsLoss reports the end of the default session as a loss, because its users only deal with locks.
+func (g *Grant) expiryAsLoss(err error) error {
+	if !g.session.isDefault || !errors.Is(err, ErrSessionExpired) {
+		return err
+	}
+	return &Error{Err: ErrLost, Cause: err}
 }
 
 // awaitRelease waits for the outcome from beginRelease, or for the end of ctx.
@@ -153,7 +161,7 @@ func (r *release) decidedLocked(d decision) {
 	if d.err == nil && released == nil {
 		d.err = unexpected(r.op, r.path, d.response)
 	}
-	r.err, r.reported = cmp.Or(d.err, r.grant.lost), len(r.waiters) > 0
+	r.err, r.reported = cmp.Or(r.grant.expiryAsLoss(d.err), r.grant.lost), len(r.waiters) > 0
 	r.reportLocked(r.err)
 	if r.disposes != nil {
 		r.disposes.disposedLocked(d.err)

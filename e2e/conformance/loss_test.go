@@ -125,7 +125,7 @@ func TestPausedProcessCostsOneTTL(t *testing.T) {
 	testenv.Slow(t, "outlasts a TTL")
 	run(t, func(s *scenario) {
 		rival, c := s.open(""), s.open("ttl=8")
-		first, holder := rival.Hold("lock /hot"), c.Hold("lock /a")
+		first, holder := rival.Hold("lock /hot"), c.Hold("acquire /a")
 		var waiters []*Call
 		for range 10 {
 			waiters = append(waiters, c.Start("lock /hot"))
@@ -140,6 +140,7 @@ func TestPausedProcessCostsOneTTL(t *testing.T) {
 		c.Signal(syscall.SIGCONT)
 		check.Expect("error LockLost")
 		s.awaitWaiters("/hot", len(waiters))
+		holder.ReleaseLost()
 		for _, w := range waiters {
 			w.Pending()
 			w.Send("release")
