@@ -157,12 +157,12 @@ func TestNestingAcrossClustersNeedsALimit(t *testing.T) {
 
 func TestMoveCountsAsWaiting(t *testing.T) {
 	runFederated(t, func(s *scenario, _ harness.Federation) {
-		c := s.open("timeout=30")
+		c, impatient := s.open("timeout=60"), s.open("timeout=5") // in Go, a try waits for the request timeout
 		for i, phase := range []federation.Phase{federation.PhaseDraining, federation.PhaseGiven} {
 			to := []string{"b", "a"}[i]
 			c.complete("lock /moving/a wait=0")
 			finish := s.stallMove("/moving", to, phase)
-			try, allow := c.Start("lock /moving/a wait=0"), c.Start("allow /moving/rate %s", generousRate)
+			try, allow := impatient.Start("lock /moving/a wait=0"), impatient.Start("allow /moving/rate %s", generousRate)
 			unlimited, limited := c.Start("lock /moving/b"), c.Start("lock /moving/c wait=60")
 			write, read := c.Start("set /moving/d value=v"), c.Start("get /moving/a")
 			c.Start("lock /moving/e wait=1").Expect("error NotAcquired moving")

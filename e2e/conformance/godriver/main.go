@@ -99,6 +99,7 @@ var errorNames = []struct {
 	name string
 }{
 	{client.ErrLost, "LockLost "},
+	{client.ReasonRevoked, "LockLost revoked"}, // from a reentrant request that crosses a revocation
 	{client.ReasonClosed, "Closed "},
 	{context.Canceled, "Canceled "},
 	{once.ErrUnfinished, "RunRejected unfinished"},
