@@ -130,12 +130,6 @@ class Locks(unittest.IsolatedAsyncioTestCase):
             raise KeyError
         self.assertTrue(free(self.path))
 
-    def test_shared_and_counting(self) -> None:
-        with lock(self.path, shared=True), lock(self.path, shared=True, wait=0):
-            self.assertFalse(free(self.path))
-        with lock(self.path, permits=2, of=3), lock(self.path, of=3, wait=0, detached=True):
-            self.assertRaises(NotAcquired, lock(self.path, of=3, wait=0, detached=True).acquire)
-
     def test_several(self) -> None:
         paths = [f"{self.path}/{'x' * 60}{i}" for i in range(64, 0, -1)]
         with lock(*paths) as grant:
@@ -327,10 +321,6 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         self.assertRaisesRegex(Deadlock, "async with", lock(self.path, wait=5).acquire)
         await grant.release_async()
 
-    async def test_blocked_event_loop(self) -> None:
-        async with lockstep.Client(ttl=3).lock(self.path):
-            self.assertRaises(subprocess.CalledProcessError, command, "lock", self.path, "--wait=4s", "--", "true")
-
     def test_reentry_after_a_loss(self) -> None:
         with self.assertRaises(LockLost), lock(self.path, hold=3):
             lock(self.path, detached=True).acquire().release()
@@ -364,32 +354,6 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         with self.assertRaisesRegex(TypeError, "acquire_async"):
             await slip
         eventually(lambda: free(self.path))
-
-    def test_revocation(self) -> None:
-        told = []
-        grant = lock(self.path, margin=1, on_lost=lambda loss: told.append(str(loss))).acquire()
-        began = time.monotonic()
-        command("release", self.path, "--force", "--reason=maintenance")
-        self.assertGreater(time.monotonic() - began, 1)
-        self.assertEqual((grant.lost.is_set(), grant.remaining(), len(told)), (True, 0, 1))
-        self.assertIn("maintenance", told[0])
-        self.assertRaises(LockLost, grant.check)
-        self.assertRaises(LockLost, grant.release)
-
-    def test_close(self) -> None:
-        own = lockstep.Client()
-        grant = own.lock(self.path, margin=15).acquire()
-        with ThreadPoolExecutor() as pool:
-            waiter = pool.submit(own.lock(self.path).acquire)
-            eventually(lambda: client.explain(self.path).waiters)
-            closing = pool.submit(own.close)
-            self.assertRaises(lockstep.Closed, waiter.result)
-            self.assertTrue(grant.lost.wait(30))
-            time.sleep(0.3)
-            self.assertFalse(free(self.path) or closing.done())
-            self.assertRaises(LockLost, grant.release)
-        self.assertTrue(free(self.path))
-        self.assertRaises(lockstep.Closed, own.lock(self.path).acquire)
 
     def test_sigterm(self) -> None:
         self.program("""

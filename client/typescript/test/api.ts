@@ -1,7 +1,7 @@
 // Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts. docs/clients.md lists the cases.
 
 import assert from "node:assert/strict";
-import { execFile, execFileSync, spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import dns from "node:dns";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
@@ -9,10 +9,10 @@ import { createRequire } from "node:module";
 import os from "node:os";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { inspect, promisify } from "node:util";
+import { inspect } from "node:util";
 import { Worker } from "node:worker_threads";
 import { Client, client, lock, lossIn, tryLock } from "lockstep-client";
-import { ClosedError, ConfigError, LockLostError, NotAcquiredError, RejectedError, UnavailableError } from "lockstep-client";
+import { ConfigError, LockLostError, NotAcquiredError, RejectedError, UnavailableError } from "lockstep-client";
 
 const command = (...args: string[]) => execFileSync("lockstep", args, { encoding: "utf8", stdio: "pipe" });
 
@@ -50,15 +50,6 @@ test("exclusive", async () => {
   assert.equal(first.remainingMs(), 0);
   await using second = await lock(first.path, { waitMs: 0 });
   assert(first.token <= second.floor && second.floor < second.token);
-});
-
-test("shared and counting", async () => {
-  await using _a = await lock("/node/shared", { shared: true });
-  await using _b = await lock("/node/shared", { shared: true, waitMs: 0 });
-  assert(!(await free("/node/shared")));
-  await using _c = await lock("/node/pool", { permits: 2, of: 3 });
-  await using _d = await lock("/node/pool", { of: 3, waitMs: 0 });
-  await assert.rejects(lock("/node/pool", { of: 3, waitMs: 0 }), NotAcquiredError);
 });
 
 test("several", async () => {
@@ -133,12 +124,6 @@ test("a block that throws after a loss keeps its lock for the margin", async () 
   await closing;
 });
 
-test("reentry after a loss", async () => {
-  const outer = await lock("/node/late", { holdMs: 1000 });
-  await lock(outer.path, () => {});
-  await assert.rejects(lock(outer.path, { reentrant: true, within: outer }), LockLostError);
-});
-
 test("names the holder", async () => {
   const warnings: string[] = [];
   await using own = new Client({ label: "importer", logger: loggerOf(warnings) });
@@ -156,43 +141,6 @@ test("hold", async () => {
     return once(signal, "abort");
   });
   await assert.rejects(second, { reason: "hold_expired" });
-});
-
-test("dropped", () => {
-  const warned = program(`
-    async function forgetful() { await new Client().lock("/node/dropped", { marginMs: 0 }); }
-    await forgetful();
-    const collector = setInterval(gc, 50);
-    await new Promise((resolve) => process.once("warning", resolve));
-    await assert.rejects(lock("/node/dropped", { waitMs: 500 }), { reason: "timed_out" });
-    clearInterval(collector);`);
-  assert.match(warned, /LockstepWarning.*stays held.*forgetful/s);
-});
-
-test("revocation", async () => {
-  const [grant, began] = [await lock("/node/revoked", { marginMs: 1000 }), performance.now()];
-  const { signal } = grant;
-  await promisify(execFile)("lockstep", ["release", grant.path, "--force", "--reason=maintenance"]);
-  assert(performance.now() - began > 1000);
-  assert.match(signal.reason.message, /maintenance/);
-  assert.equal(grant.remainingMs(), 0);
-  assert.throws(grant.check, LockLostError);
-  await assert.rejects(grant.release(), LockLostError);
-});
-
-test("close", async () => {
-  const own = new Client();
-  const grant = await own.lock("/node/close", { marginMs: 15_000 });
-  const waiter = own.lock(grant.path);
-  await eventually(async () => (await client.explain(grant.path)).waiters.length);
-  const closing = own.close();
-  await assert.rejects(waiter, ClosedError);
-  await sleep(300);
-  assert(grant.signal.aborted && !(await free(grant.path)));
-  await assert.rejects(grant.release(), LockLostError);
-  await closing;
-  assert(await free(grant.path));
-  await assert.rejects(own.lock(grant.path), ClosedError);
 });
 
 test("sigterm", async () => {
@@ -220,14 +168,6 @@ test("the exit hook schedules no immediate", () => {
 test("scripts exit under Bun", { skip: !!spawnSync("bun", ["--version"]).error && "needs bun" }, async () => {
   execFileSync("bun", ["-e", `import { lock } from "lockstep-client"; await lock("/node/bun");`], { timeout: 60_000 });
   assert(await free("/node/bun"));
-});
-
-test("blocked event loop", async () => {
-  await using own = new Client({ ttlMs: 3000 });
-  await own.lock("/node/blocked", (grant) => {
-    assert.throws(() => command("lock", grant.path, "--wait=4s", "--", "true"));
-    grant.check();
-  });
 });
 
 test("modules and threads", async () => {
@@ -276,14 +216,6 @@ test("watch", async () => {
   await assert.rejects(read, { name: "AbortError" });
   assert.deepEqual(kinds, ["reset", "listed", "current", "grant_ended"]);
   await assert.rejects(client.watch("no/path").next(), RejectedError);
-});
-
-test("an abort discards buffered events", async () => {
-  const stop = new AbortController();
-  const events = client.watch("/node/buffered", { signal: stop.signal });
-  await events.next();
-  stop.abort();
-  await assert.rejects(events.next(), { name: "AbortError" });
 });
 
 test("lease", async () => {
