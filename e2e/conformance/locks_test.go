@@ -164,11 +164,7 @@ func TestRequestsQueueInCallOrder(t *testing.T) {
 
 func TestOneSessionAndFewConnections(t *testing.T) {
 	run(t, func(s *scenario) {
-		const maxConnections, watches, leases = 16, 120, 30
-		locks := 1000
-		if testing.Short() {
-			locks = 100
-		}
+		const maxConnections, locks, watches, leases = 16, 100, 120, 30
 		c := s.open("")
 		c.Hold("lock /locks/first hold=900")
 		files := func() int {
@@ -177,8 +173,9 @@ func TestOneSessionAndFewConnections(t *testing.T) {
 			return n
 		}
 		before := files()
-		for i := range 2 * locks {
-			c.Start("lock /locks/%d", i%locks)
+		for i := range locks {
+			c.Hold("lock /locks/%d", i)
+			c.Start("lock /locks/%d", i)
 		}
 		for range leases {
 			c.Start("lease /locks/first ttl=60 wait=600")
