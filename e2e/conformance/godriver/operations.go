@@ -178,11 +178,15 @@ func (c *call) lockSeveral(ctx context.Context, cl *client.Client) error {
 	for _, path := range c.paths {
 		requests = append(requests, client.LockRequest{Path: path})
 	}
-	return session.Locks(requests, c.lockOptions()...).Do(ctx, func(ctx context.Context, g *client.Grants) error {
+	err = session.Locks(requests, c.lockOptions()...).Do(ctx, func(ctx context.Context, g *client.Grants) error {
 		c.grant, c.within = g.At(c.paths[0]), client.Within(g)
 		c.hold(ctx, g, c.grant.Token(), c.grant.Floor())
 		return nil
 	})
+	if c.outer != nil && errors.Is(err, client.ErrSessionExpired) {
+		return errors.Join(client.ErrLost, err) // the outer grant has ended with its session
+	}
+	return err
 }
 
 // session returns the session for a multi-lock request, which Go only offers on sessions.
