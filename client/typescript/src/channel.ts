@@ -101,17 +101,16 @@ export class Channel {
     signal?.throwIfAborted();
     if (!this.open) throw new errors.ClosedError("the client is closed", "closed");
     const id = ++this.#lastID;
-    const withdraw = () => void this.#withdraw(id, signal?.reason);
     this.#port.postMessage({ id, method, args });
     this.ref(1);
-    if (signal) listenersOf(signal).add(withdraw);
+    const stopListening = signal && onAbort(signal, () => void this.#withdraw(id, signal.reason));
     try {
       return await new Promise<Result<M>>((resolve, reject) => this.#pending.set(id, { ...hooks, method, resolve, reject }));
     } catch (error) {
       if (error instanceof errors.LockstepError) Error.captureStackTrace(error); // shows the callers instead of the message handler
       throw error;
     } finally {
-      if (signal) listenersOf(signal).delete(withdraw);
+      stopListening?.();
     }
   }
 
@@ -215,12 +214,22 @@ export class Channel {
   }
 }
 
-const listeners = new WeakMap<AbortSignal, Set<() => void>>();
+const listeners = new WeakMap<EventTarget, Set<() => void>>();
 
-/** All requests share one listener per signal, because Node.js warns about more than ten. */
-function listenersOf(signal: AbortSignal): Set<() => void> {
+function notifyListeners({ target }: Event): void {
+  listeners.get(target!)?.forEach((listener) => listener());
+}
+
+/**
+ * Adds a listener, and returns a function that removes it. Requests share one event listener per
+ * signal, because Node.js warns about more than ten.
+ */
+export function onAbort(signal: AbortSignal, listener: () => void): () => void {
   const all = listeners.get(signal) ?? new Set();
-  if (!listeners.has(signal)) signal.addEventListener("abort", () => all.forEach((listener) => listener()));
-  listeners.set(signal, all);
-  return all;
+  if (!all.size) signal.addEventListener("abort", notifyListeners);
+  listeners.set(signal, all.add(listener));
+  return () => {
+    all.delete(listener);
+    if (!all.size) signal.removeEventListener("abort", notifyListeners); // or a signal from AbortSignal.any is never collected
+  };
 }

@@ -2,7 +2,7 @@ import { hostname } from "node:os";
 import { basename } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { debuglog } from "node:util";
-import { Channel, channels } from "./channel.js";
+import { Channel, channels, onAbort } from "./channel.js";
 import { find, findOthers } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
 import { deliver, frameOf, warnOfSelfWait } from "./grant.js";
@@ -146,6 +146,7 @@ export class Client implements AsyncDisposable {
       const channel = client.#running();
       const started = channel.call("watch", path, options.recursive ?? false);
       stop = () => started.then((id) => channel.call("release", id)).then(ignore, ignore);
+      const stopListening = options.signal && onAbort(options.signal, stop); // the generator may never be resumed
       try {
         for (;;) {
           const events = await client.#running().request("next", [await started], { signal: options.signal });
@@ -157,6 +158,7 @@ export class Client implements AsyncDisposable {
           }
         }
       } finally {
+        stopListening?.();
         await stop();
       }
     }

@@ -48,8 +48,11 @@ export class ExhaustedError extends RejectedError {}
  * the block and of the release in a SuppressedError, which `instanceof` does not see through.
  */
 export function lossIn(error: unknown): LockLostError | undefined {
-  if (error instanceof LockLostError) return error;
-  if (typeof error !== "object" || !error) return undefined; // under Jest, the errors of Node.js are no instances of Error
-  if ("error" in error && "suppressed" in error) return lossIn(error.error) ?? lossIn(error.suppressed);
-  return lossIn((error as Error).cause);
+  const errors = new Set([error]); // causes can form a cycle
+  for (const one of errors) {
+    if (one instanceof LockLostError) return one;
+    if (typeof one !== "object" || !one) continue; // under Jest, the errors of Node.js are no instances of Error
+    if ("error" in one && "suppressed" in one) errors.add(one.error).add(one.suppressed);
+    else errors.add((one as Error).cause);
+  }
 }

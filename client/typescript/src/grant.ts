@@ -14,8 +14,10 @@ const frames = new WeakMap<Grant, Frame>();
 const callbacks = new AsyncLocalStorage<Frame[]>();
 const runningCallbacks = () => callbacks.getStore()?.filter((frame) => !frame.problem()) ?? [];
 
-const dropped = new FinalizationRegistry<{ frame: Frame; site: string }>(({ frame, site }) => {
-  if (frame.problem()) return;
+/** The reference is weak because a frame can reach its grant, through a listener or a stack trace. */
+const dropped = new FinalizationRegistry<{ ref: WeakRef<Frame>; site: string }>(({ ref, site }) => {
+  const frame = ref.deref();
+  if (!frame || frame.problem()) return;
   frame.hold.channel.warn(`the grant of ${frame.hold.paths[0]} was dropped without a release, and stays held. It was acquired\n${site}`);
 });
 
@@ -41,7 +43,7 @@ export async function deliver(acquired: Promise<Frame | null>, work: Work<unknow
   if (frame.problem()) await frame.release(); // rejects with the loss
   const grant = newGrant(frame, terms?.paths ?? frame.hold.paths, !!terms?.value);
   if (!work) {
-    dropped.register(grant, { frame, site });
+    dropped.register(grant, { ref: new WeakRef(frame), site });
     return grant;
   }
   frame.keepProcessAlive(true);
@@ -49,7 +51,7 @@ export async function deliver(acquired: Promise<Frame | null>, work: Work<unknow
   try {
     result = await callbacks.run([...runningCallbacks(), frame], work, grant);
   } catch (error) {
-    await frame.unwind().catch(() => {});
+    await frame.unwind(error).catch(() => {});
     throw error;
   }
   await frame.release();

@@ -24,6 +24,8 @@ export class Hold implements Holder {
   #stop!: () => void;
   /** Once set, it is never cleared. */
   #loss?: { error: LockLostError; margin: Span };
+  /** Never grows after a loss, even if the session recovers. */
+  #remainingMs = Infinity;
   #timer?: NodeJS.Timeout;
 
   constructor(
@@ -53,8 +55,9 @@ export class Hold implements Holder {
   }
 
   remainingMs(): number {
-    this.loss();
-    return Math.min(this.#validMs(), left(this.#loss?.margin));
+    if (!this.loss()) return this.#validMs();
+    this.#remainingMs = Math.min(this.#remainingMs, this.#validMs(), left(this.#loss?.margin));
+    return this.#remainingMs;
   }
 
   lose(why: string, reason: string): void {

@@ -22,7 +22,8 @@ export function ms(least: number, most: number): Check {
   };
 }
 
-export const text = must("a string", (value) => typeof value === "string");
+/** The server rejects a whole request for a lone surrogate, and all watches share one request. */
+export const text = must("a string of valid Unicode", (value) => typeof value === "string" && !/\p{Surrogate}/u.test(value));
 export const flag = must("true or false", (value) => typeof value === "boolean");
 export const version = must("a bigint", (value) => typeof value === "bigint" || Number.isSafeInteger(value));
 const bytes = must("a string or a Uint8Array", (value) => typeof value === "string" || ArrayBuffer.isView(value));

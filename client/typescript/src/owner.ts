@@ -1,7 +1,7 @@
 // The nesting rules. The server never makes an owner wait for its own grants, so an owner must be
 // sequential: its calls form a stack, and only the innermost one can get a child.
 
-import { DeadlockError, type LockLostError, RejectedError } from "./errors.js";
+import { DeadlockError, type LockLostError, lossIn, RejectedError } from "./errors.js";
 import type { Hold, User } from "./hold.js";
 import type { Mode, Terms } from "./protocol.js";
 
@@ -102,14 +102,22 @@ export class Frame implements User {
   }
 
   /**
-   * Ends a block that may have thrown. If a loss interrupted it, promises that it started can still
-   * be running, so the locks stay held until the margin has passed.
+   * Ends a block that may have thrown. If the loss of any lock interrupted it, promises that it
+   * started can still be running, so the locks stay held until the margin has passed.
    */
-  async unwind(): Promise<void> {
+  async unwind(error?: unknown): Promise<void> {
     const loss = this.problem();
-    if (!loss || this.#ended) return this.release();
+    const cause = loss ?? this.#otherLoss(error);
+    if (!cause || this.#ended) return this.release();
     this.keepProcessAlive(false);
-    throw loss;
+    if (loss) throw loss;
+    this.hold.lose("its block ended after the loss of another lock", cause.reason);
+  }
+
+  /** Returns the loss of another lock that may have interrupted this frame's block. */
+  #otherLoss(error: unknown): LockLostError | undefined {
+    if (this.hold.users.size > 1) return undefined; // a reentrant caller keeps the locks
+    return [lossIn(error), ...this.holds().map((hold) => hold.loss())].find((loss) => loss && loss.reason !== "released");
   }
 }
 

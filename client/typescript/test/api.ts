@@ -11,7 +11,7 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { Worker } from "node:worker_threads";
-import { Client, client, lock, lossIn, tryLock } from "lockstep-client";
+import { Client, client, type Grant, lock, lossIn, tryLock } from "lockstep-client";
 import { ConfigError, LockLostError, NotAcquiredError, RejectedError, UnavailableError } from "lockstep-client";
 
 const command = (...args: string[]) => execFileSync("lockstep", args, { encoding: "utf8", stdio: "pipe" });
@@ -124,6 +124,23 @@ test("a block that throws after a loss keeps its lock for the margin", async () 
   await closing;
 });
 
+test("a loss keeps the locks of all blocks that it unwinds", async () => {
+  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  const grants: Grant[] = [];
+  const work = own.lock("/node/unwinds/independent", async (independent) => {
+    await using outer = await own.lock("/node/unwinds/outer");
+    await using lost = await own.lock("/node/unwinds/lost", { within: outer });
+    await using inner = await own.lock("/node/unwinds/inner", { within: lost });
+    grants.push(independent, outer, inner, lost);
+    command("release", lost.path, "--force", "--now");
+    await sleep(1e6, undefined, { signal: lost.signal });
+  });
+  await assert.rejects(work, (error) => !!lossIn(error));
+  const released = await Promise.all(grants.map(({ path }) => free(path)));
+  await Promise.allSettled(grants.map((grant) => grant.release()));
+  assert.deepEqual(released, [false, false, false, true]);
+});
+
 test("names the holder", async () => {
   const warnings: string[] = [];
   await using own = new Client({ label: "importer", logger: loggerOf(warnings) });
@@ -141,6 +158,32 @@ test("hold", async () => {
     return once(signal, "abort");
   });
   await assert.rejects(second, { reason: "hold_expired" });
+});
+
+test("released grants and their signals are collected", () => {
+  program(`const shutdown = new AbortController();
+    async function request() {
+      const signal = AbortSignal.any([shutdown.signal]);
+      const grant = await lock("/node/collected", { signal });
+      await grant.release();
+      return [new WeakRef(grant), new WeakRef(signal)];
+    }
+    const refs = await request();
+    for (let tries = 0; refs.some((ref) => ref.deref()); tries++) {
+      assert(tries < 20, "still reachable");
+      await request();
+      gc();
+    }`);
+});
+
+test("extensions and releases overtake a backlog", async () => {
+  await using own = new Client();
+  const grant = await own.lock("/node/backlog", { holdMs: 600_000 });
+  let pending = 5000;
+  for (let i = 0; i < pending; i++) own.getValue(grant.path).then(() => pending--, () => pending--);
+  await grant.extend(600_000);
+  await grant.release();
+  assert(pending > 100);
 });
 
 test("sigterm", async () => {
@@ -216,6 +259,15 @@ test("watch", async () => {
   await assert.rejects(read, { name: "AbortError" });
   assert.deepEqual(kinds, ["reset", "listed", "current", "grant_ended"]);
   await assert.rejects(client.watch("no/path").next(), RejectedError);
+  assert.throws(() => client.watch("/node/\ud83d"), TypeError);
+});
+
+test("an abort stops a suspended watch", async () => {
+  await using own = new Client();
+  const stop = new AbortController();
+  await Promise.all(Array.from({ length: 1024 }, (_, i) => own.observe(`/node/aborted/${i}`, { signal: stop.signal }).next()));
+  stop.abort();
+  await own.observe("/node/aborted").next();
 });
 
 test("lease", async () => {
@@ -266,7 +318,9 @@ test("suspended machine", async (t) => {
   const later = os.uptime() + 60;
   t.mock.method(os, "uptime", () => later);
   assert.throws(grant.check, LockLostError);
+  assert.equal(grant.remainingMs(), 0);
   t.mock.restoreAll();
+  assert.equal(grant.remainingMs(), 0);
   assert.throws(grant.check, LockLostError);
   await assert.rejects(grant.release(), LockLostError);
   assert(await free(grant.path));

@@ -2,7 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { left, now, span } from "../clock.js";
+import { left, now, type Span, span } from "../clock.js";
 import { LockLostError, type LockstepError, UnavailableError } from "../errors.js";
 import type { Terms } from "../protocol.js";
 import { Claim, type Context } from "./claim.js";
@@ -118,6 +118,7 @@ export class Adoption extends Claim {
 
   /** A secret does not name its cluster, so this tries all of them. The lease is unknown only if none has it. */
   protected async obtain(): Promise<void> {
+    const firstRenewal = span(this.context.settings.ttlMs / 6);
     const asked = new Set<Link>();
     while (this.#isSearching()) {
       const errors = [...this.#errors.values()];
@@ -134,7 +135,11 @@ export class Adoption extends Claim {
       }
       await this.changed.wait(TICK_MS);
     }
-    void this.#renew();
+    void this.#renew(firstRenewal);
+    // Validity counts from the first attempt, so an outage may have used it up.
+    while (this.wanted() && !this.holding.state.mustStop && this.validMs() <= this.terms.marginMs + firstRenewal.length) {
+      await this.changed.wait();
+    }
   }
 
   protected async free(): Promise<boolean> {
@@ -166,9 +171,9 @@ export class Adoption extends Claim {
     if (!this.wanted() && !this.granted) await this.free(); // no other process can adopt it now
   }
 
-  async #renew(): Promise<void> {
+  async #renew(first: Span): Promise<void> {
     const { holding } = this;
-    for (let due = span(this.context.settings.ttlMs / 6); this.wanted() && !holding.state.mustStop; await this.changed.wait(TICK_MS)) {
+    for (let due = first; this.wanted() && !holding.state.mustStop; await this.changed.wait(TICK_MS)) {
       if (left(due)) continue;
       due = span(due.length);
       holding.update({}); // the machine may have been suspended

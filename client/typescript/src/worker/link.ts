@@ -17,6 +17,9 @@ const HEAD_START_MS = 100;
 const MAX_LONG_POLLS = 4;
 const STATUS_LASTS_MS = 30_000;
 
+/** The methods that keep or release locks. They must not wait behind a backlog of other requests. */
+const URGENT = /\/(Adopt|Extend|Release|Cancel|EndSession)$/;
+
 export type Wanted = () => boolean;
 
 class Node extends Connections {
@@ -110,7 +113,7 @@ export class Link {
   async call(method: string, body: Json, wanted: Wanted, session?: string): Promise<Json> {
     for (let tries = 1; wanted() && !this.#closed; tries++) {
       try {
-        const answer = await this.#slots.run(async () => wanted() && this.attempt(method, body, session));
+        const answer = await this.#slots.run(async () => wanted() && this.attempt(method, body, session), { urgent: URGENT.test(method) });
         if (answer) return answer;
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw error;

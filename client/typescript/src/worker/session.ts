@@ -25,6 +25,9 @@ const WAIT_ERRORS: Record<string, Error> = {
   forbidden: new DeniedError("your principal has lost the permission to acquire it", "forbidden"),
 };
 
+/** Urgent requests keep or release locks, and do not wait behind the others. */
+type Turn = "ordinary" | "urgent";
+
 const always = () => true;
 
 let sessions = 0;
@@ -79,7 +82,7 @@ export class Session {
         if (!wantedHere()) throw this.link.unavailable();
         await this.#changed.wait(TICK_MS);
       }
-      return BigInt((await this.#send("LockService/SetValue", body, wanted)).valueSet.version ?? 0);
+      return BigInt((await this.#send("ordinary", "LockService/SetValue", body, wanted)).valueSet.version ?? 0);
     } finally {
       this.#writes--;
     }
@@ -88,7 +91,7 @@ export class Session {
   async extend(holding: Holding, holdMs: number, wanted: Wanted): Promise<void> {
     const hold = span(holdMs * HOLD_FACTOR);
     const holdNs = nanoseconds(holdMs);
-    for (const path of holding.paths) await this.#send("LockService/Extend", { ...holding.identify(path), holdNs }, wanted);
+    for (const path of holding.paths) await this.#send("urgent", "LockService/Extend", { ...holding.identify(path), holdNs }, wanted);
     if (left(hold) > left(holding.state.hold)) holding.update({ hold });
   }
 
@@ -96,8 +99,8 @@ export class Session {
    * Has a request take effect at most once. It throws an UnavailableError if the session is over, or if the response is no longer
    * wanted. A later request then cancels this one.
    */
-  #send(method: string, body: Json, wanted: Wanted): Promise<Json> {
-    return this.#numbered("ordinary", wanted, (header) => this.call(method, { ...body, header }, wanted));
+  #send(turn: Turn, method: string, body: Json, wanted: Wanted): Promise<Json> {
+    return this.#numbered(turn, wanted, (header) => this.call(method, { ...body, header }, wanted));
   }
 
   async call(method: string, body: Json, wanted: Wanted): Promise<Json> {
@@ -162,8 +165,7 @@ export class Session {
 
   readonly #isNeeded = () => this.#isBusy() || now() - this.#usedAt < IDLE_LASTS_MS;
 
-  /** Urgent requests free something, and do not wait behind the others. */
-  #numbered<T>(turn: "ordinary" | "urgent", wanted: Wanted, send: (header: Json) => Promise<T>): Promise<T> {
+  #numbered<T>(turn: Turn, wanted: Wanted, send: (header: Json) => Promise<T>): Promise<T> {
     return this.#turns[turn].run(async () => {
       while (!this.#over && (!this.#header || this.#sequence - this.#acknowledged() >= WINDOW)) await this.#changed.wait();
       if (this.#over) throw this.#rejection ?? new UnavailableError("the session has ended");
@@ -182,7 +184,7 @@ export class Session {
   async #insist(method: string, body: Json): Promise<Json> {
     while (!this.#over) {
       try {
-        return await this.#numbered("urgent", always, (header) => this.call(method, { ...body, header }, always));
+        return await this.#send("urgent", method, body, always);
       } catch (error) {
         if (error instanceof RejectedError && !(error instanceof DeniedError)) return null;
         if (!this.#over) await sleep(1000);
