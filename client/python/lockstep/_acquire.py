@@ -36,8 +36,9 @@ class _Owner:
 
 
 class SessionClaim(Claim):
-    def __init__(self, core: Core, terms: Terms, outer: Claim | None) -> None:
+    def __init__(self, core: Core, terms: Terms, outer: Claim | None, *, explicit: bool) -> None:
         super().__init__(core, terms, outer)
+        self._explicit = explicit
         self.margin = min(core.ttl, terms.hold or math.inf) / 6 if terms.margin is None else terms.margin
         self._owner: _Owner = outer._owner if isinstance(outer, SessionClaim) else _Owner(self.number + 1, outer)
         self._session: Session | None = None
@@ -108,6 +109,8 @@ class SessionClaim(Claim):
             if not isinstance(claim, SessionClaim) or claim._owner is not self._owner:
                 if held.overlaps(terms):
                     raise _self_wait(held, "an adopted lease does not share its owner with other calls")
+            elif claim.transferable and not self._explicit and held.overlaps(terms) and not (held.shared and terms.shared):
+                raise _self_wait(held, "no `with` statement entered that lock, so pass within= to nest, or detached=True to wait for it")
             elif set(held.paths) & set(terms.paths):
                 if loss := claim.loss():
                     raise loss

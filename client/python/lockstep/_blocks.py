@@ -6,6 +6,7 @@ on the call stack. The second condition excludes suspended generators and earlie
 
 from __future__ import annotations
 
+import dis
 import inspect
 import sys
 import weakref
@@ -48,9 +49,12 @@ class Block:
 
     def __init__(self, entered_from: FrameType) -> None:
         self.caller = current_caller()
-        self.entered_from = self.frame = entered_from
+        self.opener, self.frame, method = opener(entered_from), entered_from, ""
         while self.frame.f_back and _enters_for_its_caller(self.frame, self.frame.f_back):
-            self.frame = self.frame.f_back
+            self.frame, method = self.frame.f_back, self.frame.f_code.co_name
+        self.transferable = method.startswith("enter_") or _enters_manually(self.frame)
+        self.interrupted = False
+        """The loss of any grant has canceled the task while this block was open."""
         self._task: Any = None
         self._canceled = False
 
@@ -62,6 +66,8 @@ class Block:
             block = ref()
             if block and block._task and not block._canceled:
                 block._canceled = block._task.cancel()
+                for other in block.caller.blocks.copy():
+                    other.interrupted = True
 
         def on_loss() -> None:
             with suppress(RuntimeError):  # the loop is closed
@@ -73,6 +79,20 @@ class Block:
         """Undoes cancel_at_loss, and reports whether the loss was the task's only cancellation."""
         task, self._task = self._task, None
         return self._canceled and getattr(task, "uncancel", lambda: 0)() == 0  # new in Python 3.11
+
+
+def opener(frame: FrameType) -> object:
+    """Returns what the entry and the exit of one block have in common: their wrapper, or their frame."""
+    if frame.f_code.co_name not in (*_ENTER_METHODS, "__exit__", "__aexit__"):
+        return frame
+    wrapper = frame.f_locals.get("self", frame)
+    return getattr(wrapper, "_exit_callbacks", wrapper)  # ExitStack.pop_all moves these to a new stack
+
+
+def _enters_manually(frame: FrameType) -> bool:
+    """Recognizes `lock.__enter__()`, and a pool that runs that method as `job(*args)`."""
+    code = frame.f_code
+    return "__enter__" in code.co_names or "__aenter__" in code.co_names or dis.opname[code.co_code[frame.f_lasti]] == "CALL_FUNCTION_EX"
 
 
 def _enters_for_its_caller(frame: FrameType, caller: FrameType) -> bool:

@@ -16,6 +16,7 @@ from ._terms import Terms
 
 _BEYOND_WAIT = 1.0  # for the response to a wait that has timed out
 _MIN_TIMEOUT = 3.0  # a request that does not wait still outlasts an election
+_MAX_CHAIN = 64  # of overlapping requests; following all of a long chain would take quadratic time
 _MAX_SLEEP = 30.0
 _RECHECK_EVERY = 0.25
 
@@ -25,6 +26,8 @@ class Claim(Call[None]):
 
     client: object = None
     """Keeps the Client alive, which would otherwise close when the application drops it."""
+    transferable = False
+    """Its block was entered without a `with` statement, so it may have been passed to a worker."""
 
     def __init__(self, core: Core, terms: Terms, outer: Claim | None = None) -> None:
         super().__init__(core, Target(core.router, min(terms.paths)))  # the server routes by the smallest path
@@ -92,13 +95,19 @@ class Claim(Call[None]):
     async def wait_for_turn(self) -> None:
         """Waits until the server has queued or decided all earlier requests for the same paths."""
         self.core.unqueued.enter(self, self.terms.paths)
-        while not self.stopped and (blocker := self.core.unqueued.blocker(self)):
-            if self.outer and blocker.target.rejection:
+        while not self.stopped and self.core.unqueued.blocker(self):
+            if self.outer and self._delayed_at().rejection:
                 return  # the blocker is waiting for a move, which may be waiting for the outer grant
             await self.holding.changed.wait(_RECHECK_EVERY if self.outer else math.inf)
 
     def _delayed_at(self) -> Target:
-        return (self.core.unqueued.blocker(self) or self).target
+        """Returns the target of the running request that this one is waiting for, or else its own."""
+        call: Call[None] = self
+        for _ in range(_MAX_CHAIN):
+            if not (blocker := self.core.unqueued.blocker(call)):
+                break
+            call = blocker
+        return call.target
 
     def heard_at(self) -> float:
         """Returns when the server last showed that it is working on the request or on earlier ones."""

@@ -138,11 +138,11 @@ class Queues:
                 del self._queues[path]
 
     def blocker(self, call: Call[Any]) -> Call[Any] | None:
-        """Returns the running call that this one is waiting for, if any. Safe in any thread."""
+        """Returns an earlier call that this one is waiting for, if any. Safe in any thread."""
         for path in self._paths.get(call, ()):
             front = self._queues.get(path, [])[: self._width]
             if front and front[-1] < call:
-                return self.blocker(front[0]) or front[0]
+                return front[0]
         return None
 
 
@@ -181,7 +181,7 @@ class Core:
         self.loop.start(self._on_end)
         cores.add(self)
         if "multiprocessing.util" in sys.modules and sys.modules["multiprocessing"].parent_process():  # its children skip atexit
-            sys.modules["multiprocessing.util"].Finalize(None, _at_exit, exitpriority=-1000)
+            sys.modules["multiprocessing.util"].Finalize(None, _at_child_exit, exitpriority=-1000)
 
     def inherited(self) -> bool:
         return self._pid != os.getpid()
@@ -304,6 +304,12 @@ def _at_exit() -> None:
                 core.exit()
     except KeyboardInterrupt:
         pass
+
+
+def _at_child_exit() -> None:
+    """multiprocessing runs its finalizers before it joins the threads, which may still need locks."""
+    getattr(threading, "_shutdown", lambda: None)()
+    _at_exit()
 
 
 if hasattr(os, "register_at_fork"):

@@ -14,7 +14,7 @@ from types import FrameType
 from typing import Any, TypeVar, cast
 
 from ._acquire import SessionClaim
-from ._blocks import Block, current_caller, on_stack
+from ._blocks import Block, current_caller, on_stack, opener
 from ._claim import Claim
 from ._core import Core
 from ._errors import Error, LockLost, NotAcquired, Rejected, copy_error
@@ -132,7 +132,7 @@ class Lock:
         with AcquireSpan(terms) as traced:
             core = self._get_core()
             outer = self._outer(core)
-            claim = SessionClaim(core, traced, outer) if terms.secret is None else Adoption(core, traced, outer)
+            claim = SessionClaim(core, traced, outer, explicit=bool(self._within)) if terms.secret is None else Adoption(core, traced, outer)
             claim.client = self._get_core
             try:
                 core.submit(claim, claim.run)
@@ -149,28 +149,66 @@ class Lock:
 
     _acquire = blocking(_acquire_async)
 
-    def _open(self, block: Block, grant: Grant) -> None:
-        block.grant = grant
+    def _open(self, block: Block, grant: Grant) -> Grant:
+        block.grant, grant._claim.transferable = grant, block.transferable
         block.caller.blocks.append(block)
         self._blocks.append(block)
+        return grant
 
-    def _close(self, frame: FrameType | None) -> Block:
-        """Removes the block that is ending. A generator may leave it in another thread."""
-        blocks = self._blocks.copy()
-        found = [block for block in reversed(blocks) if block.entered_from is frame or len(blocks) == 1]
-        if not found:  # ExitStack and other wrappers enter and exit from different frames
-            mine = [block for block in blocks if block.caller is current_caller()]
-            found = list(on_stack(mine)) or mine[-1:]
+    def _find(self, frame: FrameType | None) -> Block:
+        """Returns the block that is ending, possibly in another thread than it began in."""
+        blocks, closer = self._blocks.copy(), frame and opener(frame)
+        found = [block for block in reversed(blocks) if block.opener is closer or len(blocks) == 1]
+        if len(found) != 1:  # threads may share a wrapper, and manual calls have none
+            mine = [block for block in found[::-1] or blocks if block.caller is current_caller()]
+            found = list(on_stack(mine)) or mine[-1:] or found
         if not found:
             raise RuntimeError(f"this thread or task has not entered {self!r}")
-        self._blocks.remove(found[0])
-        found[0].caller.blocks.remove(found[0])
         return found[0]
+
+    def _close(self, block: Block, error: BaseException | None) -> bool:
+        """Ends a block, and returns whether its release has started. It is idempotent.
+
+        A block that fails after a loss may have left threads running. So it does not release its
+        locks: the claim does that when the margin has passed.
+        """
+        for blocks in self._blocks, block.caller.blocks:
+            with suppress(ValueError):
+                blocks.remove(block)
+        claim = block.grant._claim
+        if error is not None and block.interrupted and claim.holding.users == 1 and not claim.loss():
+            claim.interrupt("the loss of another lock has canceled its block", "canceled")
+        if error is not None and claim.loss():
+            return False
+        claim.stop()
+        return True
+
+    # Ctrl-C and signal-based timeouts can raise at any point of these two methods.
 
     def __enter__(self) -> Grant:
         block = Block(sys._getframe().f_back or sys._getframe())
-        self._open(block, self._acquire(self._terms, _call_site(), keep_in=[]))
-        return block.grant
+        acquired: list[Grant] = []
+        try:
+            return self._open(block, self._acquire(self._terms, _call_site(), keep_in=acquired))
+        except BaseException:
+            if acquired:
+                block.grant = acquired[0]
+                self._close(block, None)
+            raise
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        block = None
+        try:
+            block = self._find(sys._getframe().f_back)
+            releasing = self._close(block, error)
+        except BaseException:
+            self._close(block or self._find(sys._getframe().f_back), error)
+            raise
+        if error is None:
+            block.grant.release()
+        elif releasing:
+            with suppress(LockLost):
+                block.grant.release()
 
     async def __aenter__(self) -> Grant:
         block = Block(sys._getframe().f_back or sys._getframe())
@@ -178,28 +216,15 @@ class Lock:
         block.cancel_at_loss()
         return block.grant
 
-    # A block that fails after a loss may have left threads running. So it does not release its
-    # locks: the claim does that when the margin has passed.
-
-    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        grant = self._close(sys._getframe().f_back).grant
-        if error is None:
-            grant.release()
-        elif not grant.lost:
-            with suppress(LockLost):
-                grant.release()
-
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        block = self._close(sys._getframe().f_back)
+        block = self._find(sys._getframe().f_back)
         grant, canceled_by_loss = block.grant, block.uncancel()
-        if error is None:
-            await grant.release_async()
-        elif grant.lost:
+        if not self._close(block, error):
             if canceled_by_loss and isinstance(error, sys.modules["asyncio"].CancelledError):
                 grant.check()
-        elif isinstance(error, GeneratorExit):  # a coroutine that is being closed cannot wait
-            grant._claim.stop()
-        else:
+        elif error is None:
+            await grant.release_async()
+        elif not isinstance(error, GeneratorExit):  # a coroutine that is being closed cannot wait
             with suppress(LockLost):
                 await grant.release_async()
 

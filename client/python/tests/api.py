@@ -21,6 +21,7 @@ import unittest
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from multiprocessing.pool import ThreadPool
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -255,6 +256,59 @@ class Locks(unittest.IsolatedAsyncioTestCase):
             pool.submit(lambda: stack.enter_context(lock(self.path))).result()
             self.assertFalse(pool.submit(self.is_nested).result())
 
+    def test_block_that_may_belong_to_a_worker(self) -> None:
+        outer, below = lock(self.path), lock(self.path + "/below", wait=0)
+        with ExitStack() as stack:
+            grant = stack.enter_context(outer)
+            for_worker = stack.pop_all()
+        with for_worker:
+            self.assertRaisesRegex(Deadlock, "within=", below.acquire)
+            lock(self.path + "/below", within=grant, wait=0).acquire().release()
+            with lock(self.path + "-other"):
+                self.assertRaisesRegex(Deadlock, "within=", below.acquire)
+        outer.__enter__()
+        self.assertFalse(self.is_nested())
+        outer.__exit__(None, None, None)
+        with ThreadPool(1) as pool:
+            pool.apply(outer.__enter__)
+            self.assertFalse(pool.apply(self.is_nested))
+            outer.__exit__(None, None, None)
+
+    async def test_exit_stacks_that_close_in_another_task(self) -> None:
+        shared, stacks = lock(self.path, of=2), (AsyncExitStack(), AsyncExitStack())
+        first, second = await asyncio.gather(*(stack.enter_async_context(shared) for stack in stacks))
+        await stacks[0].aclose()
+        self.assertEqual((first.remaining() > 0, second.remaining() > 0), (False, True))
+        await stacks[1].aclose()
+
+    def test_long_chain_of_overlapping_requests(self) -> None:
+        self.program("""
+import asyncio, logging
+logging.disable()
+async def transfer(i):
+    async with lockstep.lock(f"{path}/{i}", f"{path}/{i + 1}"):
+        pass
+async def main():
+    resume = threading.Event()
+    lockstep.client._running().loop.call(resume.wait)
+    sys.setrecursionlimit(100)
+    await asyncio.gather(*map(transfer, range(150)), asyncio.to_thread(resume.set))
+asyncio.run(main())
+""")
+
+    def test_signal_handler_raises_at_the_edge_of_a_block(self) -> None:
+        for name in "_open", "_find", "release_async", "stop", "post":
+            def interrupt(frame: Any, *_: object) -> None:
+                if frame.f_code.co_name == name:
+                    raise TimeoutError  # this also ends the tracing
+
+            with self.subTest(name), lockstep.Client(ttl=600) as own:
+                with self.assertRaises(TimeoutError):
+                    sys.settrace(interrupt if name == "_open" else None)
+                    with own.lock(self.path, margin=0):
+                        sys.settrace(interrupt)
+                lock(self.path, wait=10).acquire().release()
+
     def test_blocks_in_generators(self) -> None:
         def rows() -> Iterator[bool]:
             with lock(self.path):
@@ -262,8 +316,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
                 self.assertTrue(self.is_nested())
 
         self.assertEqual([(inside, self.is_nested()) for inside in rows()], [(True, False)])
-        with ExitStack() as stack:
-            stack.enter_context(contextmanager(rows)())
+        with contextmanager(rows)():
             self.assertTrue(self.is_nested())
 
     async def test_blocks_in_async_generators(self) -> None:
@@ -272,8 +325,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
                 yield self.is_nested()
 
         self.assertEqual([(inside, self.is_nested()) async for inside in rows()], [(True, False)])
-        async with AsyncExitStack() as stack:
-            await stack.enter_async_context(asynccontextmanager(rows)())
+        async with asynccontextmanager(rows)():
             self.assertTrue(self.is_nested())
             self.assertIsNone(await asyncio.create_task(lock(self.path + "/below").try_acquire_async()))
 
@@ -306,6 +358,20 @@ class Locks(unittest.IsolatedAsyncioTestCase):
     def test_exit_of_a_child(self) -> None:
         self.program("import multiprocessing as m; kept = lockstep.lock(path); m.get_context('fork').Process(target=kept.acquire).start()")
         self.assertTrue(free(self.path))
+
+    def test_threads_that_outlive_the_target_of_a_child(self) -> None:
+        self.program("""
+import multiprocessing
+def target():
+    grant = lockstep.lock(path).acquire()
+    threading.Thread(target=lambda: lockstep.lock(path, wait=20).acquire().release()).start()
+    threading.Thread(target=lambda: (threading.main_thread().join(), grant.release())).start()
+    while not lockstep.client.explain(path).waiters:
+        pass
+child = multiprocessing.get_context("fork").Process(target=target)
+child.start()
+child.join()
+""")
 
     def test_reentrant(self) -> None:
         shared = lock(self.path, reentrant=True)
@@ -475,6 +541,16 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
         self.assertFalse(free(self.path + "-2"))
         self.assertRaises(LockLost, grant.release)
         eventually(lambda: free(self.path + "-2"))
+
+    async def test_other_blocks_that_a_loss_cancels_keep_their_margins(self) -> None:
+        own = lockstep.Client(ttl=600)
+        with self.assertRaises(LockLost):
+            async with own.lock(self.path + "-outer") as outer, own.lock(self.path), own.lock(self.path + "-inner") as inner:
+                command("release", self.path, "--force", "--now")
+                await asyncio.Event().wait()
+        self.assertEqual((free(outer.path), free(inner.path)), (False, False))
+        for grant in outer, inner:
+            self.assertRaises(LockLost, grant.release)
 
     async def test_cancellation_releases(self) -> None:
         async def work() -> None:
