@@ -171,7 +171,7 @@ class Claim(Call[None]):
         return min(self.holding.left(), self._loss[None][2].left() if lost else math.inf)
 
     def _lose(self, why: str, reason: str) -> None:
-        loss = why, reason, Span(self.margin)
+        loss = why, reason, Span(min(self.margin, self.holding.left()))
         if self.stopped or self._loss.setdefault(None, loss) is not loss:
             return
         if self.core.inherited():

@@ -178,7 +178,13 @@ class Adoption(Claim):
 
     async def _extend(self, method: str, link: Link, wanted: Wanted) -> Json:
         validity = Span()
-        response = await link.call("LeaseService/" + method, {**self._credentials, "ttlMs": round(self.core.ttl * 1000)}, wanted)
+
+        def before_attempt() -> bool:
+            nonlocal validity
+            validity = Span()
+            return wanted()
+
+        response = await link.call("LeaseService/" + method, {**self._credentials, "ttlMs": round(self.core.ttl * 1000)}, before_attempt)
         validity.length = response.get("validForMs", 0) / 1000
         self.holding.validity = validity.left
         return response

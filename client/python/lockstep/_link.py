@@ -110,13 +110,16 @@ class Link:
         """Repeats a request until it is answered or rejected. It raises Unavailable once the answer is no longer wanted."""
         tries = 0
         while True:
-            async with self._slots:
+            await self._slots.acquire(urgent=method.endswith("/Extend"))  # a backlog of reads must not cost a lock
+            try:
                 if not wanted():
                     raise Unavailable(self.describe())
                 try:
                     return await self.attempt(method, request, headers)
                 except Unavailable:
                     tries += 1
+            finally:
+                self._slots.release()
             await self.back_off(tries)
 
     async def back_off(self, tries: int) -> None:

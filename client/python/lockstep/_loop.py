@@ -61,24 +61,31 @@ async def sleep(seconds: float) -> None:
 
 
 class Semaphore:
-    """Admits coroutines in the order of their arrival."""
+    """Admits urgent coroutines first, and otherwise in the order of their arrival."""
 
     def __init__(self, size: int) -> None:
         self._free = size
-        self._queue: deque[Signal] = deque()
+        self._urgent: deque[Signal] = deque()
+        self._normal: deque[Signal] = deque()
 
-    async def __aenter__(self) -> None:
+    async def acquire(self, *, urgent: bool = False) -> None:
         if self._free:
             self._free -= 1
             return
-        self._queue.append(Signal())
-        await self._queue[-1].wait()
+        queue = self._urgent if urgent else self._normal
+        queue.append(Signal())
+        await queue[-1].wait()
 
-    async def __aexit__(self, *_: object) -> None:
-        if self._queue:
-            self._queue.popleft().notify()
+    def release(self) -> None:
+        if queue := self._urgent or self._normal:
+            queue.popleft().notify()
         else:
             self._free += 1
+
+    __aenter__ = acquire
+
+    async def __aexit__(self, *_: object) -> None:
+        self.release()
 
 
 class Loop:

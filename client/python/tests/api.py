@@ -28,6 +28,7 @@ from unittest import mock
 
 import lockstep
 from lockstep import Deadlock, LockLost, NotAcquired, client, lock
+from lockstep._link import Link
 
 
 def command(*args: str) -> str:
@@ -471,6 +472,27 @@ with lockstep.Client(ttl=3) as own, own.adopt({lease.secret!r}) as grant:
         self.assertTrue(free(self.path))
         self.assertRaises(LockLost, client.adopt(lease.secret).acquire)
 
+    def test_adoption_after_an_outage(self) -> None:
+        secret, attempt, failures = client.acquire_lease(self.path, ttl=60).secret, Link.attempt, [lockstep.Unavailable("")]
+
+        async def fail_once(link: Link, method: str, *args: Any) -> Any:
+            if method.endswith("/Adopt") and failures:
+                stack.enter_context(suspended(120))
+                raise failures.pop()
+            return await attempt(link, method, *args)
+
+        with ExitStack() as stack, mock.patch.object(Link, "attempt", fail_once), client.adopt(secret) as grant:
+            grant.check()
+
+    async def test_extension_overtakes_reads(self) -> None:
+        resume = threading.Event()
+        async with lock(self.path, hold=600) as grant:
+            client._running().loop.call(resume.wait)
+            reads = [asyncio.create_task(client.get_value_async(self.path)) for _ in range(50)]
+            with mock.patch.object(Link, "attempt", autospec=True, side_effect=Link.attempt) as attempt:
+                await asyncio.gather(*reads, grant.extend_async(600), asyncio.to_thread(resume.set))
+        self.assertLess([call.args[1] for call in attempt.call_args_list].index("LockService/Extend"), 25)
+
     def test_certificates_as_text(self) -> None:
         ca, cert, key = (Path(file).read_text() for file in (client.config.ca, client.config.cert, client.config.key))
         with lockstep.Client(ca=ca.encode(), cert=cert, key=key.replace("\n", "\\n")) as own, own.lock(self.path):
@@ -514,6 +536,8 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
         with self.assertRaises(LockLost), lockstep.Client().lock(self.path) as grant:
             with suspended(60):
                 self.assertRaises(LockLost, grant.check)
+                eventually(grant._claim.holding.left)  # the session recovers
+                self.assertEqual(grant.remaining(), 0)
             self.assertRaises(LockLost, grant.check)
             self.assertTrue(grant.lost.wait(30))
         self.assertTrue(free(self.path))
