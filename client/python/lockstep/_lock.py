@@ -131,8 +131,8 @@ class Lock:
     async def _acquire_async(self, terms: Terms, site: str, keep_in: list[Grant]) -> Grant:
         with AcquireSpan(terms) as traced:
             core = self._get_core()
-            outer = self._outer(core)
-            claim = SessionClaim(core, traced, outer, explicit=bool(self._within)) if terms.secret is None else Adoption(core, traced, outer)
+            outer, explicit = self._outer(core), bool(self._within)
+            claim = SessionClaim(core, traced, outer, explicit=explicit) if terms.secret is None else Adoption(core, traced, outer)
             claim.client = self._get_core
             try:
                 core.submit(claim, claim.run)
