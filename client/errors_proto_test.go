@@ -27,7 +27,7 @@ func TestEveryRejectionIsATypedError(t *testing.T) {
 		ReasonLimit: "ReasonLimit", ErrTimeout: "ErrTimeout", ErrLost: "ErrLost",
 		ErrUnavailable: "ErrUnavailable", ErrOutcomeUnknown: "ErrOutcomeUnknown",
 		ReasonMoved: "ReasonMoved", ReasonMoving: "ReasonMoving", ReasonCrossShard: "ReasonCrossShard", ReasonSpread: "ReasonSpread",
-		ReasonRoutes: "ReasonRoutes",
+		ReasonRoutes: "ReasonRoutes", ReasonAdopted: "ReasonAdopted",
 	}
 	page, err := os.ReadFile("../docs/rejections.md")
 	require.NoError(t, err)
