@@ -72,7 +72,8 @@ func (s *Session) acquire(ctx context.Context, options lockOptions, locks ...*Lo
 		return nil, err
 	}
 	err = s.route(ctx, routed{op: "acquire", path: locks[0].path, wait: options.wait}, func(wait time.Duration) (err error) {
-		if err := call.turn.await(ctx, s.cluster, wait); err != nil {
+		wait, err = call.turn.await(ctx, s.cluster, wait)
+		if err != nil {
 			return err
 		}
 		grants, err = s.acquireOnce(ctx, call, options.waiting(wait), locks...)

@@ -126,18 +126,30 @@ func (t *turn) blockedBy() (_ line, blocked bool) {
 	return line{}, false
 }
 
-// await returns nil when the call may send its request. If a move or an outage holds up the calls
-// ahead, it fails the way that the request would have.
-func (t *turn) await(ctx context.Context, c *Cluster, wait time.Duration) error {
-	l, blocked := t.blockedBy()
-	if !blocked {
-		return nil
+// await returns the rest of the wait when the call may send its request. A call with no time left
+// needs no place in the queue, so later calls do not wait for its response.
+func (t *turn) await(ctx context.Context, c *Cluster, wait time.Duration) (time.Duration, error) {
+	if l, blocked := t.blockedBy(); blocked {
+		began := c.mono().Now()
+		if err := t.awaitFront(ctx, c, l, wait); err != nil {
+			return 0, err
+		}
+		wait = remainingWait(wait, c.mono().Since(began))
 	}
+	if wait != noLimit && wait <= minWait {
+		t.leave()
+	}
+	return wait, nil
+}
+
+// awaitFront waits for the calls ahead, starting with those in l. If a move or an outage holds them
+// up, it fails the way that the request would have.
+func (t *turn) awaitFront(ctx context.Context, c *Cluster, l line, wait time.Duration) error {
 	ticker := c.mono().NewTicker(sweepInterval)
 	defer ticker.Stop()
 	path := t.paths[0]
 	responses, progressAt := l.responses, c.mono().Now()
-	for ; blocked; l, blocked = t.blockedBy() {
+	for blocked := true; blocked; l, blocked = t.blockedBy() {
 		if err := cmp.Or(l.moving, c.rejectInOutage(ctx, path, wait)); err != nil {
 			return err
 		}

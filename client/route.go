@@ -15,6 +15,8 @@ const (
 	quickRetries = 64
 	// maxQuickBackoff caps the growth of these intervals.
 	maxQuickBackoff = 3
+	// minWait keeps an exhausted wait from turning into a try, which would fail with another error.
+	minWait = time.Millisecond
 )
 
 // errRerouted ends an attempt that must be repeated with the present table.
@@ -81,7 +83,7 @@ func route(ctx context.Context, t Target, q routed, try func(ctx context.Context
 	home := t.homeCluster()
 	q.began = home.mono().Now()
 	var last *Error
-	for wait := q.wait; ; wait = q.remaining(home) {
+	for wait := q.wait; ; wait = remainingWait(q.wait, home.mono().Since(q.began)) {
 		cluster, err := t.owner(q.path)
 		if err != nil {
 			return withOp(q.op, q.path, err)
@@ -162,12 +164,12 @@ func (c *Client) follow(ctx context.Context, cluster *Cluster, path string, err 
 	return false
 }
 
-// remaining returns the rest of the wait. A wait never turns into a try, which would fail with another error.
-func (q *routed) remaining(c *Cluster) time.Duration {
-	if q.wait <= 0 {
-		return q.wait
+// remainingWait returns the rest of a wait, as in WithWait.
+func remainingWait(wait, elapsed time.Duration) time.Duration {
+	if wait <= 0 {
+		return wait
 	}
-	return max(q.wait-c.mono().Since(q.began), time.Millisecond)
+	return max(wait-elapsed, minWait)
 }
 
 // pause waits before the next attempt. It returns an error if the time of the request is over. why is the *Error of the last one.

@@ -81,8 +81,9 @@ func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOptio
 
 // acquireOwn acquires a lock in the default session of the cluster, or in the session of an enclosing grant.
 func (c *Cluster) acquireOwn(ctx context.Context, call *lockCall, path string, wait time.Duration, opts []LockOption) ([]*Grant, error) {
-	for began, rest := c.mono().Now(), wait; ; {
-		if err := call.turn.await(ctx, c, wait); err != nil {
+	for began, limit := c.mono().Now(), wait; ; limit = remainingWait(wait, c.mono().Since(began)) {
+		rest, err := call.turn.await(ctx, c, limit)
+		if err != nil {
 			return nil, err
 		}
 		if outer := call.outerIn(c); outer != nil {
@@ -101,9 +102,6 @@ func (c *Cluster) acquireOwn(ctx context.Context, call *lockCall, path string, w
 		grants, err := s.acquireOnce(ctx, call, lock.options.waiting(rest), lock)
 		if !errors.Is(err, ErrSessionExpired) || errors.Is(err, ReasonClosed) || lock.options.persistent {
 			return grants, err // a persistent grant may have outlived the session, and be in the way
-		}
-		if wait > 0 {
-			rest = max(wait-c.mono().Since(began), 0)
 		}
 	}
 }
