@@ -39,6 +39,8 @@ type Lease struct {
 	span   validity.Span
 	// over is set once the handle has sent a release, or has heard of the end or of another adopter.
 	over bool
+	// lapsed is set once the handle has reported that its validity ran out.
+	lapsed bool
 }
 
 // unlimitedValidity is the validity of a lease without a TTL.
@@ -111,11 +113,25 @@ func (l *Lease) Floor() Token { return l.first().Floor }
 func (l *Lease) Held() bool { return !l.HeldUntil().IsZero() }
 
 // HeldUntil returns until when this process may act on the lease, on this process's clock. It returns the zero time if the process
-// must not act. Without a TTL, the time is decades away.
+// must not act. Without a TTL, the time is decades away. Once a handle has reported the end of its
+// validity, it is never held again.
 func (l *Lease) HeldUntil() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over {
+	end := l.heldUntilLocked()
+	l.lapsed = end.IsZero() && len(l.grants) > 0
+	return end
+}
+
+// valid is like Held, but does not make a lapse final.
+func (l *Lease) valid() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.heldUntilLocked().IsZero()
+}
+
+func (l *Lease) heldUntilLocked() time.Time {
+	if l.over || l.lapsed {
 		return time.Time{}
 	}
 	now := l.now()
@@ -128,7 +144,7 @@ func (l *Lease) HeldUntil() time.Time {
 // HeldUntil stays accurate after an error.
 //
 // Errors:
-//   - [ErrLost]: the lease has ended.
+//   - [ErrLost]: the lease has ended, or this handle has reported that it is no longer held.
 //   - [ErrHeld] with [ReasonRevoked]: the lease is being revoked, and must be released.
 //   - [ErrHeld] with [ReasonAdopted]: another handle has adopted the lease. This one is no longer held.
 //   - [ErrUnavailable]: no leader answered in time. With [ErrOutcomeUnknown], the lease may have been extended.
@@ -140,6 +156,12 @@ func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 
 func (l *Lease) extend(ctx context.Context, op string, ttl time.Duration) error {
 	q := leaseQuery(op, l.first().Path)
+	l.mu.Lock()
+	lapsed := l.lapsed && !l.over // otherwise the service has a more specific error
+	l.mu.Unlock()
+	if lapsed {
+		return &Error{Op: op, Path: q.path, Err: ErrLost, Detail: "the lease was not extended in time"}
+	}
 	q.frame.Body = &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{
 		// Long after the end, a late copy of the request may have begun another lease with this secret. That one has another token.
 		Secret: []byte(l.secret), Token: uint64(l.Token()), HoldNs: int64(ttl), Adopter: l.adopter,

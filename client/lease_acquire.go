@@ -166,7 +166,7 @@ func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireL
 
 // acquire repeats a request until the lease is held or rejected. It also repeats one whose response came too late to be relied on.
 func (l *Lease) acquire(ctx context.Context, m *lockstepv1.AcquireLease) error {
-	for begun := false; !l.Held(); begun = true {
+	for begun := false; !l.valid(); begun = true {
 		q := leaseQuery("acquire", m.GetPath())
 		q.frame.Body = &lockstepv1.ClientFrame_AcquireLease{AcquireLease: m}
 		waits, err := l.learn(ctx, q)

@@ -118,3 +118,15 @@ func TestALeaseWaits(t *testing.T) {
 		assert.Greater(t, mono.Until(l.HeldUntil()), 1000*time.Hour)
 	})
 }
+
+func TestLateExtensionDoesNotReviveALease(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		l, err := h.client.AcquireLease(t.Context(), client.LeaseRequest{Path: "/b"})
+		require.NoError(t, err)
+		mono.Sleep(mono.Until(l.HeldUntil()))
+		require.False(t, l.Held())
+		require.ErrorIs(t, l.Extend(t.Context(), time.Hour), client.ErrLost)
+		assert.False(t, l.Held())
+		acquire(t, session(t, h.client), "/b", client.WithWait(time.Minute))
+	})
+}
