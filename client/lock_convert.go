@@ -31,6 +31,7 @@ type conversion struct {
 //   - [ErrHeld]: the wait is 0, or two conversions would wait for each other ([ReasonUpgradeConflict]).
 //   - [ErrLost]: the grant ended during the call, or before it ([ReasonNotHeld]).
 //   - [ErrInvalid] with [ReasonAlreadyWaiting]: another conversion of the grant is in progress.
+//   - [ErrInvalid]: the grant would lose permissions while another acquisition shares it; see [Reentrant].
 //   - Any other error of [Lock.Acquire].
 func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error {
 	options := lockOptions{wait: noLimit}.forRequest(opts)
@@ -83,6 +84,8 @@ func (g *Grant) begin(ctx context.Context, to Mode, wait time.Duration) (*conver
 		return reject(ErrLost, ReasonNotHeld, "", h.endCause)
 	case h.converting:
 		return reject(ErrInvalid, ReasonAlreadyWaiting, "another conversion of the grant is in progress", nil)
+	case len(h.handles) > 1 && !to.Covers(h.info.Mode):
+		return reject(ErrInvalid, "", "a reentrant call shares the grant and relies on its mode: release one of the two first", nil)
 	}
 	c := newConversion(h, to, wait)
 	h.converting, h.info.Mode = true, common(c.from, to)

@@ -200,3 +200,17 @@ func TestModes(t *testing.T) {
 	_, err = client.ParseMode("")
 	require.ErrorIs(t, err, client.ErrInvalid)
 }
+
+func TestReentrantCallCannotDowngradeItsCaller(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		s := session(t, h.client)
+		outer := acquire(t, s, "/b")
+		inner := acquire(t, s, "/b", client.Within(outer), client.Reentrant())
+		downgradeErr := inner.Downgrade(t.Context())
+		require.NoError(t, inner.Release(t.Context()))
+		_, err := s.Lock("/b", client.WithMode(client.ModeShared)).TryAcquire(t.Context())
+		require.ErrorIs(t, err, client.ErrHeld)
+		require.ErrorIs(t, downgradeErr, client.ErrInvalid)
+		require.NoError(t, outer.Downgrade(t.Context()))
+	})
+}
