@@ -81,10 +81,12 @@ func (b internalAPI) Acquire(ctx context.Context, path string, opts ...LockOptio
 }
 
 // EndOnJeopardy makes a grant of an explicit session treat jeopardy as a loss, as the default session does.
+// Its hold gets a stop margin, too.
 func (internalAPI) EndOnJeopardy(g *Grant) {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
 	g.held.endsOnJeopardy = true
+	g.held.reserveMarginLocked()
 }
 
 func (b internalAPI) ClearValue(ctx context.Context, path string) (err error) {

@@ -176,7 +176,15 @@ func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
 		// one, but has not read the clocks.
 		h.setHold(a.first, remaining)
 	}
-	p.grant = &Grant{&acquisition{session: a.session, lock: p.lock, held: h, call: a.caller, scoped: a.scoped}}
+	if a.scoped && len(h.handles) == 0 {
+		h.reserveMarginLocked()
+	}
+	lock := p.lock
+	if lock.options.within != nil { // hand-over-hand locking must not retain every earlier grant
+		lock = new(*lock)
+		lock.options.within = nil
+	}
+	p.grant = &Grant{&acquisition{session: a.session, lock: lock, held: h, call: a.caller, scoped: a.scoped}}
 	a.session.grants.users[h.owner]++
 	h.handles = append(h.handles, p.grant)
 }

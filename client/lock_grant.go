@@ -30,6 +30,8 @@ type held struct {
 	endCause error
 	// endsOnJeopardy is set if the grant is lost, instead of in jeopardy, when its validity lapses.
 	endsOnJeopardy bool
+	// stopsEarly is set if the validity of a hold ends a stop margin before the hold does.
+	stopsEarly bool
 	// margin runs from the loss until the client stops waiting for the application's release.
 	margin clockwork.Timer
 	// extensions counts the undecided extensions of the hold.
@@ -205,7 +207,7 @@ func (g *grantSet) adopt(s *Session, info GrantInfo) *held {
 		h.loseLocked(h.unknown())
 	}
 	h = &held{session: s, path: info.Path, owner: info.Owner, info: info, capped: info.Until != 0, holdKnown: info.Until == 0}
-	h.endsOnJeopardy = s.isDefault
+	h.endsOnJeopardy, h.stopsEarly = s.isDefault, s.isDefault
 	g.byLock[ownedLock{h.owner, h.path}] = h
 	return h
 }

@@ -16,14 +16,25 @@ import (
 // holdsPerMargin limits the stop margin of a short hold to a fraction of its length.
 const holdsPerMargin = 6
 
-// holdSpan returns the validity of a hold that had some time remaining after the reading from. In
-// the default session, it ends a stop margin early.
+// holdSpan returns the validity of a hold that had some time remaining after the reading from.
 func (h *held) holdSpan(from validity.Reading, remaining time.Duration) validity.Span {
 	length := validity.HoldLength(remaining)
-	if h.session.isDefault {
+	if h.stopsEarly {
 		length -= min(h.session.Grace(), remaining/holdsPerMargin)
 	}
 	return validity.Since(from, length)
+}
+
+// reserveMarginLocked gives a hold in an explicit session a stop margin, for work that only watches its context.
+func (h *held) reserveMarginLocked() {
+	if h.stopsEarly || !h.capped {
+		return
+	}
+	h.stopsEarly = true
+	if h.holdKnown {
+		now := h.session.cluster.now()
+		h.setHold(now, h.hold.Remaining(now))
+	}
 }
 
 // checkLocked returns nil while the grant is valid, and otherwise a loss or a jeopardy error.

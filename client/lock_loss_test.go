@@ -123,3 +123,15 @@ func TestDoubleBarrierReportsALossWhileWaiting(t *testing.T) {
 		require.NoError(t, ctx.Err())
 	})
 }
+
+func TestDoInAnExplicitSessionStopsAMarginBeforeItsHoldEnds(t *testing.T) {
+	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+		other := c.Session(t)
+		require.ErrorIs(t, session(t, cl).Do(t.Context(), "/a", func(ctx context.Context, _ *client.Grant) error {
+			<-ctx.Done()
+			_, err := other.Acquire(t.Context(), "/a", client.WithWait(stopMargin-time.Second))
+			assert.ErrorIs(t, err, client.ErrTimeout)
+			return nil
+		}, client.WithHold(30*time.Second)), client.ErrLost)
+	})
+}

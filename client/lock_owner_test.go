@@ -2,8 +2,11 @@ package client
 
 import (
 	"context"
+	"fmt"
+	"runtime"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -60,5 +63,22 @@ func TestNextChildWaitsForTheReleaseInFlight(t *testing.T) {
 		got := <-next
 		require.NoError(t, got.err)
 		assert.Greater(t, got.grant.Token(), first.Token())
+	})
+}
+
+func TestHandOverHandDoesNotRetainReleasedGrants(t *testing.T) {
+	run(t, func(t *testing.T) {
+		session := newService(t, "n1").connect(t, "c").session(t)
+		g := acquired(t, session.Lock("/first"))
+		first := weak.Make(g.acquisition)
+		for i := range 100 {
+			next := acquired(t, session.Lock(fmt.Sprint("/", i), Within(g)))
+			require.NoError(t, g.Release(t.Context()))
+			g = next
+		}
+		pass(time.Minute)
+		runtime.GC()
+		assert.Nil(t, first.Value())
+		assert.True(t, g.Held())
 	})
 }

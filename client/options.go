@@ -161,7 +161,7 @@ func (o *lockOptions) rejectModeWithPermits() {
 const modeWithPermits = "both a mode and permits were given: a semaphore has no modes, so omit one of them"
 
 // WithHold limits how long a grant lasts. The service ends the grant after d, and the client treats it
-// as valid for slightly less. Client.Acquire and Client.Do also subtract a stop margin: a sixth of d, at
+// as valid for slightly less. Client.Acquire and every Do also subtract a stop margin: a sixth of d, at
 // most the grace period. Reentering a grant does not extend the limit, but Grant.Extend does.
 func WithHold(d time.Duration) LockOption {
 	return lockOnlyOption("WithHold", func(o *lockOptions) {
