@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"lockstep/api/routes"
@@ -17,8 +18,9 @@ import (
 type Client struct {
 	backendHandle
 
-	home   *Cluster
-	router *router
+	home    *Cluster
+	router  *router
+	closing sync.Once
 }
 
 // New is Open for a caller that brings its own network, clocks and randomness, such as a test or the simulator. It
@@ -76,13 +78,15 @@ func (c *Client) awaitFirst(ctx context.Context) error {
 	}
 }
 
-// Close ends the validity of all grants and closes the connections. Grants of Acquire and Do are
-// lost at once, but their locks stay held until they are released or the stop margin has passed, 4 s
-// by default. Close waits for that. Explicit sessions expire after their TTL unless they were ended
-// before. Close always returns nil.
+// Close ends the validity of all grants and closes the connections. It always returns nil.
+//
+// Grants of Acquire and Do are lost at once, but their locks stay held until they are released or
+// the stop margin has passed, 4 s by default. Close waits for that only where it can tell the work
+// to stop: for Do functions, election terms and grants whose Context was requested. It releases
+// other grants in the background (but see Deps.Closed). If the process exits first, they expire
+// with the session's TTL. So do explicit sessions that were not ended before.
 func (c *Client) Close() error {
-	c.router.close()
-	c.home.releaseDeps()
+	c.closing.Do(c.router.close)
 	return nil
 }
 

@@ -52,6 +52,9 @@ type Cluster struct {
 
 	ctx  context.Context
 	stop context.CancelCauseFunc
+	// linkCtx outlives ctx while a closed client still has locks to release.
+	linkCtx   context.Context
+	stopLinks context.CancelCauseFunc
 	// running counts the client's goroutines that Close waits for.
 	running sync.WaitGroup
 	// closing ensures that Deps.Closed is called once.
@@ -95,6 +98,7 @@ func newCluster(cfg Config, deps Deps) *Cluster {
 		c.log = slog.New(slog.DiscardHandler)
 	}
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
+	c.linkCtx, c.stopLinks = context.WithCancelCause(context.Background())
 	for i := range cfg.Connections {
 		c.links = append(c.links, newLink(c, i))
 	}
@@ -114,18 +118,32 @@ func (c *Cluster) start() {
 }
 
 func (c *Cluster) close() {
-	c.disconnect()
+	c.finishClose(c.beginClose())
 	c.releaseDeps()
 }
 
-func (c *Cluster) disconnect() {
-	c.defaultSession.end(c)
+// beginClose ends all calls, watches and sessions. If the default session must keep its locks for
+// the rest of the stop margin, beginClose leaves it connected and returns it.
+func (c *Cluster) beginClose() (draining *Session) {
+	draining = c.defaultSession.end(c)
 	c.stop(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	for _, l := range c.links {
 		for _, s := range l.close() {
-			s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+			if s != draining {
+				s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+			}
 		}
 	}
+	return draining
+}
+
+// finishClose ends the session that beginClose returned, if any, and disconnects.
+func (c *Cluster) finishClose(draining *Session) {
+	if draining != nil {
+		draining.endAfterWork()
+		draining.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+	}
+	c.stopLinks(context.Cause(c.ctx))
 	c.running.Wait()
 }
 

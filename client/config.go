@@ -152,7 +152,8 @@ type Deps struct {
 	// Logger receives messages for operators. If nil, nothing is logged.
 	Logger *slog.Logger
 	// Closed, if not nil, is called once, when the client is closed and no longer uses the other
-	// dependencies.
+	// dependencies. That can be up to a stop margin after Close has returned. If Closed is nil, Close
+	// itself waits until then, and leaves nothing running in the background.
 	Closed func()
 	// Endpoints, if not nil, returns where the nodes are now, or nil if that is unknown. The client calls it when no node has
 	// answered at any address that it knows: perhaps the cluster was restored elsewhere.

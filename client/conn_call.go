@@ -235,7 +235,7 @@ func (l *link) again(c *call, p *lockstepv1.Problem, why error, uncertain bool) 
 	if _, probes := c.handler.(*breakerProbe); !probes || c.tries < maxProbeTries {
 		c.tries++
 	}
-	if l.failOrphanLocked(c) || l.closed {
+	if l.failOrphanLocked(c) || l.closedForLocked(c) {
 		return
 	}
 	l.waiting = append(l.waiting, c)

@@ -66,7 +66,7 @@ type link struct {
 
 func newLink(c *Cluster, index int) *link {
 	l := &link{
-		cluster: c, index: index, ctx: c.ctx,
+		cluster: c, index: index, ctx: c.linkCtx,
 		ready: make(chan struct{}), failures: make(chan dialRound, 1), found: make(chan *conn),
 		sessions: make(map[SessionID]*Session), breaker: breaker{requestTimeout: c.cfg.RequestTimeout},
 		readingElsewhere: make(chan struct{}, 1),
@@ -82,6 +82,7 @@ func (l *link) start() {
 
 // run maintains a connection until the client is closed.
 func (l *link) run() {
+	defer l.stopRetries()
 	for tries := 0; l.ctx.Err() == nil; {
 		c, err := l.connect(l.ctx, "")
 		switch {
@@ -94,6 +95,14 @@ func (l *link) run() {
 			return
 		}
 		tries++
+	}
+}
+
+func (l *link) stopRetries() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.retryTimer != nil {
+		l.retryTimer.Stop()
 	}
 }
 
@@ -207,7 +216,7 @@ func (l *link) submit(c *call) {
 	if timeout := l.cluster.cfg.RequestTimeout; timeout > 0 && !c.oneConn {
 		c.deadline = l.cluster.mono().Now().Add(timeout)
 	}
-	if l.closed {
+	if l.closedForLocked(c) {
 		c.settled = true
 		go c.handler.responded(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
 		return
@@ -215,6 +224,12 @@ func (l *link) submit(c *call) {
 	if !l.failOrphanLocked(c) && !l.sendLocked(c) {
 		l.waiting = append(l.waiting, c)
 	}
+}
+
+// closedForLocked reports whether the client is closed for a call. The default session can still
+// release its locks until it is over.
+func (l *link) closedForLocked(c *call) bool {
+	return l.closed && (c.session == nil || !c.session.isDefault)
 }
 
 // failOrphanLocked ends a call that was submitted after its session had ended.
@@ -283,7 +298,7 @@ func (l *link) flushLocked(now time.Time) {
 
 // wakeAtLocked schedules a flush at t.
 func (l *link) wakeAtLocked(t time.Time) {
-	if !l.retryAt.IsZero() && !t.Before(l.retryAt) || l.closed {
+	if !l.retryAt.IsZero() && !t.Before(l.retryAt) || l.ctx.Err() != nil {
 		return
 	}
 	l.retryAt = t
@@ -328,9 +343,6 @@ func (l *link) close() []*Session {
 	l.closed = true
 	l.breaker.servedLocked() // callers must learn that the client is closed
 	orphans := l.settleAllLocked(nil)
-	if l.retryTimer != nil {
-		l.retryTimer.Stop()
-	}
 	sessions := slices.Collect(maps.Values(l.sessions))
 	l.mu.Unlock()
 	for _, c := range orphans {

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -134,4 +135,47 @@ func TestDoInAnExplicitSessionStopsAMarginBeforeItsHoldEnds(t *testing.T) {
 			return nil
 		}, client.WithHold(30*time.Second)), client.ErrLost)
 	})
+}
+
+func TestCloseBlocksOnlyForSignaledWork(t *testing.T) {
+	for name, want := range map[string]struct{ blocks, holds time.Duration }{
+		"bare grant":   {0, stopMargin},
+		"late release": {0, time.Second},
+		"context":      {stopMargin, stopMargin},
+		"term":         {stopMargin, stopMargin},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCut(t, func(t *testing.T, c *clienttest.Cluster, other *client.Client, _ func()) {
+				ctx, closed := t.Context(), make(chan struct{})
+				network, _ := c.Client("operator")
+				cl, err := client.New(ctx, client.DefaultConfig(c.Addresses()...), client.Deps{
+					Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1)), Closed: func() { close(closed) },
+				})
+				require.NoError(t, err)
+				explicit := session(t, cl)
+				g, err := cl.Acquire(ctx, "/a")
+				require.NoError(t, err)
+				switch name {
+				case "late release":
+					mono.AfterFunc(time.Second, func() { assert.ErrorIs(t, g.Release(ctx), client.ErrLost) })
+				case "context":
+					require.NoError(t, g.Context().Err())
+				case "term":
+					require.NoError(t, errOf(election.New(cl, "/leader").Campaign(ctx, []byte("me"))))
+				}
+				began := mono.Now()
+				for range 2 {
+					require.NoError(t, cl.Close())
+				}
+				assert.InDelta(t, want.blocks.Seconds(), mono.Since(began).Seconds(), 0.5)
+				require.ErrorIs(t, context.Cause(g.Context()), client.ErrLost)
+				assert.Equal(t, client.StateExpired, explicit.State())
+				require.ErrorIs(t, errOf(cl.ListLocks(ctx, "/").Collect()), client.ReasonClosed)
+				require.NoError(t, other.Do(ctx, "/a", nothing))
+				assert.GreaterOrEqual(t, mono.Since(began), want.holds)
+				<-closed
+				assert.InDelta(t, want.holds.Seconds(), mono.Since(began).Seconds(), 0.5)
+			})
+		})
+	}
 }

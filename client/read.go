@@ -168,7 +168,7 @@ func (l *link) readElsewhere(ctx context.Context, stale *conn, frame *lockstepv1
 	c := l.cluster
 	ctx, cancel := c.withTimeout(ctx, cmp.Or(c.cfg.RequestTimeout, statusTimeout))
 	defer cancel()
-	defer context.AfterFunc(l.ctx, cancel)()
+	defer context.AfterFunc(l.cluster.ctx, cancel)()
 	select {
 	case l.readingElsewhere <- struct{}{}:
 		defer func() { <-l.readingElsewhere }()

@@ -199,15 +199,26 @@ func (r *router) goLocked(work func()) {
 
 // close closes all clusters. One that is down does not delay the others.
 func (r *router) close() {
-	var closing sync.WaitGroup
+	clusters := []*Cluster{r.home}
 	r.mu.Lock()
 	r.closed = true
 	for _, name := range slices.Sorted(maps.Keys(r.others)) {
-		closing.Go(r.others[name].close)
+		clusters = append(clusters, r.others[name])
 	}
 	r.mu.Unlock()
-	r.home.disconnect()
-	closing.Wait()
+	draining := make([]*Session, len(clusters))
+	inParallel(clusters, func(i int, c *Cluster) { draining[i] = c.beginClose() })
+	finish := func() {
+		inParallel(clusters, func(i int, c *Cluster) { c.finishClose(draining[i]) })
+		for _, c := range slices.Backward(clusters) { // the others share the home cluster's dependencies
+			c.releaseDeps()
+		}
+	}
+	if r.home.deps.Closed != nil && slices.ContainsFunc(draining, func(s *Session) bool { return s != nil }) {
+		go finish()
+	} else {
+		finish()
+	}
 }
 
 // readTable returns the table of the cluster, or nil if it has none. It needs no quorum.

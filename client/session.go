@@ -44,6 +44,8 @@ type Session struct {
 	cause error
 	// ending is set by End. Nothing is valid from then on.
 	ending bool
+	// stopBy is when the stop margin of an ending session has passed.
+	stopBy time.Time
 
 	lifetime lifetime
 	feed     feed

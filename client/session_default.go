@@ -155,29 +155,43 @@ func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, reject func(
 	return s, nil
 }
 
-// end waits for the work under the session's grants and then ends it, so that other clients need not
-// wait for its TTL. No new session is opened afterwards.
-func (o *defaultSession) end(c *Cluster) {
+// end waits for the signaled work under the session's grants and then ends it, so that other clients
+// need not wait for its TTL. If other grants remain within their stop margin, it returns the session
+// instead, for endAfterWork. No new session is opened afterwards.
+func (o *defaultSession) end(c *Cluster) (draining *Session) {
 	o.closed.Store(true)
 	opening, cancel := c.withTimeout(c.ctx, closeTimeout)
 	defer cancel()
 	select {
 	case o.sem <- struct{}{}:
 	case <-opening.Done(): // a caller is opening the session, and fails when the client stops
-		return
+		return nil
 	}
 	s := o.session
 	<-o.sem
 	if s == nil {
-		return
+		return nil
 	}
 	s.mu.Lock()
 	s.beginEndLocked()
-	s.awaitWorkLocked()
+	s.awaitWorkLocked(s.hasSignaledWorkLocked)
+	drains := s.cause == nil && s.hasWorkLocked() && !s.hasSignaledWorkLocked()
+	s.mu.Unlock()
+	if drains {
+		return s
+	}
+	s.endAfterWork()
+	return nil
+}
+
+// endAfterWork ends a closing default session once its grants are released or the margin has passed.
+func (s *Session) endAfterWork() {
+	s.mu.Lock()
+	s.awaitWorkLocked(s.hasWorkLocked)
 	f := s.newEndRequest()
 	f.sendLocked()
 	s.mu.Unlock()
-	ctx, cancel := c.withTimeout(c.ctx, closeTimeout)
+	ctx, cancel := s.cluster.withTimeout(s.link.ctx, closeTimeout)
 	defer cancel()
 	_ = f.await(ctx) // without a response it ends by its TTL
 }

@@ -41,7 +41,7 @@ func (s *Session) End(ctx context.Context) error {
 		go func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.awaitWorkLocked()
+			s.awaitWorkLocked(s.hasWorkLocked)
 			f.sendLocked()
 		}()
 	} else {
@@ -69,7 +69,7 @@ func (f *endRequest) sendLocked() {
 
 // beginEndLocked tells the session's holders and waiters to stop.
 func (s *Session) beginEndLocked() {
-	s.ending = true
+	s.ending, s.stopBy = true, s.cluster.mono().Now().Add(s.Grace())
 	s.refreshLocked(s.cluster.now())
 	s.dropAcquiresLocked()
 }
@@ -85,11 +85,21 @@ func (s *Session) hasWorkLocked() bool {
 	return false
 }
 
+// hasSignaledWorkLocked reports whether an unreleased grant has a context that tells its work to stop.
+func (s *Session) hasSignaledWorkLocked() bool {
+	for _, h := range s.grants.byLock {
+		if slices.ContainsFunc(h.handles, func(g *Grant) bool { return g.scoped || h.ctx != nil }) {
+			return true
+		}
+	}
+	return false
+}
+
 // awaitWorkLocked waits until the work has stopped, the stop margin has passed or the session is over.
-func (s *Session) awaitWorkLocked() {
-	margin, cancel := s.cluster.withTimeout(s.ctx, s.Grace())
+func (s *Session) awaitWorkLocked(running func() bool) {
+	margin, cancel := s.cluster.withTimeout(s.ctx, s.cluster.mono().Until(s.stopBy))
 	defer cancel()
-	for s.hasWorkLocked() {
+	for running() {
 		if !s.waitLocked(margin) {
 			return
 		}
