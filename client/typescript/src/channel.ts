@@ -52,8 +52,8 @@ export interface Holder {
 }
 
 interface Hooks<T> {
-  /** Withdraws the request. */
-  signal?: AbortSignal;
+  /** Each one withdraws the request. */
+  signals?: (AbortSignal | undefined)[];
   /** Called before any later message is read. */
   onResult?(result: T, id: number): void;
   /** Called as soon as the request is withdrawn, before its promise rejects. */
@@ -97,20 +97,20 @@ export class Channel {
 
   /** Sends synchronously, so the worker gets requests in call order. */
   async request<M extends Method>(method: M, args: Args<M>, hooks: Hooks<Result<M>>): Promise<Result<M>> {
-    const { signal } = hooks;
-    signal?.throwIfAborted();
+    const signals = hooks.signals?.filter((signal) => !!signal) ?? [];
+    for (const signal of signals) signal.throwIfAborted();
     if (!this.open) throw new errors.ClosedError("the client is closed", "closed");
     const id = ++this.#lastID;
     this.#port.postMessage({ id, method, args });
     this.ref(1);
-    const stopListening = signal && onAbort(signal, () => void this.#withdraw(id, signal.reason));
+    const removers = signals.map((signal) => onAbort(signal, () => void this.#withdraw(id, signal.reason)));
     try {
       return await new Promise<Result<M>>((resolve, reject) => this.#pending.set(id, { ...hooks, method, resolve, reject }));
     } catch (error) {
       if (error instanceof errors.LockstepError) Error.captureStackTrace(error); // shows the callers instead of the message handler
       throw error;
     } finally {
-      stopListening?.();
+      for (const remove of removers) remove();
     }
   }
 

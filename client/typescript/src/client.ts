@@ -149,7 +149,7 @@ export class Client implements AsyncDisposable {
       const stopListening = options.signal && onAbort(options.signal, stop); // the generator may never be resumed
       try {
         for (;;) {
-          const events = await client.#running().request("next", [await started], { signal: options.signal });
+          const events = await client.#running().request("next", [await started], { signals: [options.signal] });
           if (!events.length) return;
           for (const event of events.flatMap(select)) {
             options.signal?.throwIfAborted();
@@ -204,7 +204,7 @@ export class Client implements AsyncDisposable {
   async #lease(terms: Terms, ttlMs: number, signal?: AbortSignal): Promise<Lease> {
     const channel = this.#running();
     const onResult = (_: Lease, id: number) => void channel.call("keepLease", id).catch(ignore);
-    const lease = await channel.request("acquireLease", [terms, ttlMs], { signal, onResult });
+    const lease = await channel.request("acquireLease", [terms, ttlMs], { signals: [signal], onResult });
     return Object.defineProperty(lease, "secret", { enumerable: false });
   }
 
@@ -275,7 +275,7 @@ export class Client implements AsyncDisposable {
     if (frame.granted) return frame;
     warnOfSelfWait(channel, frame, terms);
     const outers = frame.holds().map((hold) => hold.id);
-    const hooks = { signal, onResult: attachTo(frame, channel), onWithdraw: () => frame.leaveStack() };
+    const hooks = { signals: [signal, frame.signal()], onResult: attachTo(frame, channel), onWithdraw: () => frame.leaveStack() };
     try {
       await traceAcquire(terms, (traced) => channel.request("acquire", [traced, frame.owner, outers], hooks));
     } catch (error) {

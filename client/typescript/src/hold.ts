@@ -12,7 +12,7 @@ const MAX_SLEEP_MS = 30_000;
 
 /** One lock call that relies on a hold. */
 export interface User {
-  abort(loss: LockLostError): void;
+  lose(loss: LockLostError): void;
   release(): Promise<void>;
 }
 
@@ -65,7 +65,7 @@ export class Hold implements Holder {
     const error = this.error(why, reason);
     this.#loss = { error, margin: span(this.granted.marginMs) };
     this.#checkIn(this.granted.marginMs);
-    for (const user of this.users) user.abort(error);
+    for (const user of this.users) user.lose(error);
     if (reason !== "closed") this.channel.warn(error.message);
   }
 
@@ -77,8 +77,11 @@ export class Hold implements Holder {
     this.channel.holders.delete(this.id);
     this.#stop();
     const outcome = await this.channel.call("release", this.id).catch(() => "done");
-    if (outcome === "broken") return this.error("it was released by force", "broken");
     if (outcome === "late" && !this.#loss) this.channel.warn(`${this.paths[0]} stays taken until a node responds or its TTL expires`);
+    if (outcome !== "broken" || this.#loss) return;
+    const loss = this.error("it was released by force", "broken");
+    user.lose(loss);
+    return loss;
   }
 
   error(why: string, reason: string): LockLostError {

@@ -110,5 +110,5 @@ export function termsOf(paths: string | readonly string[], options: LockOptions,
   const { marginMs = shortestMs / 6 } = options;
   ms(0, shortestMs / 2)(marginMs, "marginMs");
   const mode: Mode = of ? { mode: "MODE_PERMIT", permits, of } : { mode: shared ? "MODE_SHARED" : "MODE_EXCLUSIVE" };
-  return { paths: checkPaths(paths), mode, waitMs, holdMs, marginMs, value, reentrant, link: options.link };
+  return { paths: checkPaths(paths), mode, waitMs, holdMs, marginMs, minMarginMs: options.marginMs, value, reentrant, link: options.link };
 }

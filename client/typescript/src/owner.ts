@@ -1,9 +1,12 @@
 // The nesting rules. The server never makes an owner wait for its own grants, so an owner must be
 // sequential: its calls form a stack, and only the innermost one can get a child.
 
+import timers from "node:timers";
 import { DeadlockError, type LockLostError, lossIn, RejectedError } from "./errors.js";
 import type { Hold, User } from "./hold.js";
 import type { Mode, Terms } from "./protocol.js";
+
+const { setTimeout } = timers; // before a test replaces it
 
 const covers = (upper: string, path: string) => path === upper || path.startsWith(`${upper}/`);
 
@@ -18,7 +21,9 @@ export class Frame implements User {
   readonly #controller = new AbortController();
   #hold?: Hold;
   #keepsProcessAlive = false;
-  /** Why the grant is no longer valid, once it is released. */
+  /** The first loss of any of the owner's locks during this call. */
+  #interruption?: LockLostError;
+  /** Why the grant is no longer valid, once it is released or its block has ended. */
   #ended?: LockLostError;
   #released?: Promise<LockLostError | undefined>;
 
@@ -48,6 +53,8 @@ export class Frame implements User {
     if (problem?.reason === "released") throw new RejectedError(`${terms.paths[0]}: the grant in \`within\` was released`, "invalid");
     if (problem) throw problem;
     if ([...this.#stack].at(-1) !== this) throw secondChild(this.hold, terms);
+    const loss = this.#ownerLoss();
+    if (loss) throw loss;
     const reentered = holdToReenter(this.holds(), terms);
     const child = new Frame(this);
     if (reentered) child.attach(reentered);
@@ -73,12 +80,18 @@ export class Frame implements User {
     return this.#ended ? 0 : this.hold.remainingMs();
   }
 
+  /** Aborts when the wait or the work must stop. */
   signal(): AbortSignal {
-    if (!this.problem()) this.keepProcessAlive(true); // a listener may be all that is left of the work
+    if (this.granted && !this.problem()) this.keepProcessAlive(true); // a listener may be all that is left of the work
     return this.#controller.signal;
   }
 
-  abort(loss: LockLostError): void {
+  /** Interrupts all calls of the owner. A waiting one fails, or the work around it could not stop. */
+  lose(loss: LockLostError): void {
+    for (const frame of this.#stack) {
+      frame.#interruption ??= loss;
+      if (!frame.granted) frame.#controller.abort(loss);
+    }
     this.#controller.abort(loss);
   }
 
@@ -90,34 +103,35 @@ export class Frame implements User {
   /** Releases the locks because the work has stopped. It rejects if they were lost. */
   async release(): Promise<void> {
     const problem = this.problem();
-    if (!this.#ended) {
-      this.#ended = problem ?? this.hold.error("it was released", "released");
-      this.abort(this.#ended); // before another holder can get the lock
-      this.#released = this.hold.leave(this).then((loss) => problem ?? loss);
-      this.leaveStack();
-      this.keepProcessAlive(false);
-    }
+    this.#end(problem ?? this.hold.error("it was released", "released")); // before another holder can get the lock
+    this.#released ??= this.hold.leave(this).then((loss) => problem ?? loss);
+    this.leaveStack();
     const loss = await this.#released;
-    if (loss) throw loss;
+    if (loss && loss.reason !== "released") throw loss;
   }
 
   /**
-   * Ends a block that may have thrown. If the loss of any lock interrupted it, promises that it
-   * started can still be running, so the locks stay held until the margin has passed.
+   * Ends a block that may have thrown. If a loss interrupted it, promises that it started can still
+   * be running, so the locks stay held until the margin has passed.
    */
   async unwind(error?: unknown): Promise<void> {
     const loss = this.problem();
-    const cause = loss ?? this.#otherLoss(error);
-    if (!cause || this.#ended) return this.release();
+    const cause = this.#ownerLoss() ?? this.#interruption ?? lossIn(error);
+    if (this.#released || !cause || cause.reason === "released") return this.release();
     this.keepProcessAlive(false);
-    if (loss) throw loss;
-    this.hold.lose("its block ended after the loss of another lock", cause.reason);
+    if (loss) throw loss; // its margin has already begun
+    this.#end(cause);
+    setTimeout(() => this.release().catch(() => {}), this.hold.granted.marginMs).unref();
   }
 
-  /** Returns the loss of another lock that may have interrupted this frame's block. */
-  #otherLoss(error: unknown): LockLostError | undefined {
-    if (this.hold.users.size > 1) return undefined; // a reentrant caller keeps the locks
-    return [lossIn(error), ...this.holds().map((hold) => hold.loss())].find((loss) => loss && loss.reason !== "released");
+  #end(why: LockLostError): void {
+    this.#ended ??= why;
+    this.#controller.abort(why);
+    this.keepProcessAlive(false);
+  }
+
+  #ownerLoss(): LockLostError | undefined {
+    return this.holds().find((hold) => hold.loss())?.loss();
   }
 }
 
@@ -135,12 +149,11 @@ function holdToReenter(holds: Hold[], terms: Terms): Hold | undefined {
   if (lease) throw selfWait(lease, "a lease cannot acquire more locks, and already covers the paths below it");
   const same = holds.find((hold) => terms.paths.some((path) => hold.paths.includes(path)));
   if (!same) return undefined;
-  const loss = same.loss();
-  if (loss) throw loss;
   const covered = includesMode(same.granted.mode, terms.mode) && terms.paths.every((path) => same.paths.includes(path));
   if (!covered) throw selfWait(same, "that grant does not cover this request, so release it first");
   // A nested shared lock always re-enters, because it must not queue behind a waiting writer.
   if (!terms.reentrant && same.granted.mode.mode !== "MODE_SHARED") throw selfWait(same, "pass reentrant: true to share that grant");
+  if ((terms.minMarginMs ?? 0) > same.granted.marginMs) throw selfWait(same, "that grant has a shorter marginMs");
   return same;
 }
 

@@ -28,6 +28,8 @@ export interface Terms {
   waitMs: number;
   holdMs?: number;
   marginMs: number;
+  /** The margin that the caller asked for, which a reentered grant must also have. */
+  minMarginMs?: number;
   /** In base64. */
   value?: string;
   reentrant?: boolean;

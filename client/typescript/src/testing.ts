@@ -68,8 +68,10 @@ export async function startCluster(): Promise<Cluster> {
     );
     if (!failure) return { data, takeAway, stop, [Symbol.asyncDispose]: stop };
     const missing = !node.pid || failure.code === "ENOENT";
-    if (!missing && node.exitCode === null && now() < end) continue;
+    const portConflict = log.includes("in use by another process"); // a concurrent test chose the same free port
+    if (!missing && !portConflict && node.exitCode === null && now() < end) continue;
     await stop();
+    if (portConflict) return startCluster();
     if (missing) throw new ConfigError("lockstepd and lockstep must be in PATH: install Lockstep, or add the folder bin of its checkout");
     throw new UnavailableError(`lockstepd has not started: ${log}`);
   }

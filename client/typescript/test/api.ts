@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import dns from "node:dns";
 import { once } from "node:events";
-import { readdirSync, readFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import os from "node:os";
 import { test } from "node:test";
@@ -59,17 +59,17 @@ test("several", async () => {
 });
 
 test("many", async () => {
-  const [before, tokens, release] = [readdirSync("/dev/fd").length, [] as bigint[], new EventTarget()];
+  const before = readdirSync("/dev/fd").length;
   await using own = new Client({ logger: loggerOf([]) });
-  const released = once(release, "now");
-  const work = (_: unknown, i: number) => own.lock(`/node/many/${i % 1000}`, async ({ token }) => tokens.push(token) && (await released));
-  const all = Promise.all(Array.from({ length: 5000 }, work));
-  await eventually(() => command("waiters", "/node/many").split("/node/many/").length > 4000, 500);
-  await eventually(() => tokens.length === 1000);
+  const grants = await Promise.all(Array.from({ length: 1000 }, (_, i) => own.lock(`/node/many/${i}`)));
+  const tokens = Promise.all(Array.from({ length: 4000 }, (_, i) => own.lock(grants[i % 1000].path, ({ token }) => token)));
+  // Each step gets its own deadline, because the total time depends on the machine's load.
+  for (const waiters of [1, 2, 3, 4]) {
+    for (let i = 99; i < 1000; i += 100) await eventually(async () => (await own.explain(grants[i].path)).waiters.length >= waiters, 100);
+  }
   assert(readdirSync("/dev/fd").length - before <= 16);
-  release.dispatchEvent(new Event("now"));
-  await all;
-  assert.equal(new Set(tokens).size, 5000);
+  await Promise.all(grants.map((grant) => grant.release()));
+  assert.equal(new Set(await tokens).size, 4000);
 });
 
 test("callback", async () => {
@@ -141,6 +141,44 @@ test("a loss keeps the locks of all blocks that it unwinds", async () => {
   assert.deepEqual(released, [false, false, false, true]);
 });
 
+test("a block keeps its lock after the loss of a child that has ended", async () => {
+  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  const outer = await own.lock("/node/ended/outer");
+  await assert.rejects(async () => {
+    await using within = outer;
+    await own.lock("/node/ended/child", { within }, ({ path }) => command("release", path, "--force", "--now"));
+  }, LockLostError);
+  const released = await free(outer.path);
+  await outer.release().catch(() => {});
+  assert(!released);
+});
+
+test("a reentrant block that a loss unwinds keeps its slot for the margin", async () => {
+  await using own = new Client({ logger: loggerOf([]) });
+  await own.lock("/node/reentered", { marginMs: 100 }, async (outer) => {
+    const again = { within: outer, reentrant: true };
+    const work = (within: Grant) => own.lock("/node/broken", { within }, ({ path }) => command("release", path, "--force", "--now"));
+    await assert.rejects(own.lock(outer.path, again, work), LockLostError);
+    await assert.rejects(own.lock(outer.path, again, () => {}), { reason: "second_child" });
+    await eventually(() => own.lock(outer.path, again, () => true).catch(() => false));
+  });
+});
+
+test("a reentrant call never gets a shorter margin than it asks for", async () => {
+  await using within = await lock("/node/margin", { marginMs: 100 });
+  await assert.rejects(lock(within.path, { within, reentrant: true, marginMs: 10_000 }, () => {}), /shorter marginMs/);
+});
+
+test("tries for one path do not wait for each other", async () => {
+  await using own = new Client();
+  await using held = await own.lock("/node/tries");
+  let pending = 100;
+  for (let i = 0; i < pending; i++) own.tryLock(held.path).then(() => pending--, () => pending--);
+  // The session sends requests in order, so these follow all tries that are not held back.
+  for (let i = 0; i < 5; i++) await own.lock("/node/pace", () => {});
+  assert(pending < 50);
+});
+
 test("names the holder", async () => {
   const warnings: string[] = [];
   await using own = new Client({ label: "importer", logger: loggerOf(warnings) });
@@ -176,13 +214,14 @@ test("released grants and their signals are collected", () => {
     }`);
 });
 
-test("extensions and releases overtake a backlog", async () => {
+test("locks and leases overtake a backlog of reads", async () => {
   await using own = new Client();
-  const grant = await own.lock("/node/backlog", { holdMs: 600_000 });
   let pending = 5000;
-  for (let i = 0; i < pending; i++) own.getValue(grant.path).then(() => pending--, () => pending--);
+  for (let i = 0; i < pending; i++) own.getValue("/node/backlog").then(() => pending--, () => pending--);
+  const grant = await own.lock("/node/backlog", { holdMs: 600_000 });
   await grant.extend(600_000);
   await grant.release();
+  await own.acquireLease(grant.path, { ttlMs: 4000, waitMs: Infinity });
   assert(pending > 100);
 });
 
@@ -306,6 +345,15 @@ test("fixture", async () => {
     assert(!(await tryLock(path)));`);
 });
 
+test("the fixture starts again after a port conflict", (t) => {
+  const bin = mkdtempSync(`${os.tmpdir()}/lockstep-`);
+  t.after(() => rmSync(bin, { recursive: true }));
+  writeFileSync(`${bin}/lockstepd`, '#!/bin/sh\nrm "$0"; echo "in use by another process"; exec sleep 60', { mode: 0o755 });
+  program(`import { startCluster } from "lockstep-client/testing";
+    process.env.PATH = "${bin}:" + process.env.PATH;
+    await (await startCluster()).stop();`);
+});
+
 test("bad requests have typed errors", async () => {
   await assert.rejects(lock("/node/bad", { holdMs: 30 }), RangeError);
   await assert.rejects(lock("/node/bad", { permits: 2 }), RangeError);
@@ -363,6 +411,18 @@ test("the last good addresses outlive the DNS", async (t) => {
     const found = await new Promise((resolve) => name.lookup("n1.test", { all: true }, (_: unknown, all: unknown) => resolve(all)));
     assert.deepEqual(found, good);
   }
+});
+
+test("a stale read fails over", async (t) => {
+  const [{ Link }, { Connections }] = await Promise.all(["link.js", "http.js"].map((file) => import(new URL(file, import.meta.url).href)));
+  t.mock.method(Connections.prototype, "post", async function (this: { address: string }, { method }: { method: string }) {
+    if (method.endsWith("GetStatus")) return { status: { quorum: true, serving: this.address === "127.0.0.1:1", term: 1 } };
+    if (this.address === "127.0.0.1:1") throw new Error("no state to read");
+    return "routes";
+  });
+  const link = new Link({ endpoints: ["127.0.0.1:1", "127.0.0.1:2"] }, () => {}, {});
+  t.after(() => link.close());
+  assert.equal(await link.readStale("ClusterService/GetRoutes"), "routes");
 });
 
 test("once", async () => {

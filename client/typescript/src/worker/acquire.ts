@@ -55,6 +55,7 @@ export class SessionClaim extends Claim {
   async #attempt(): Promise<boolean> {
     await this.#waitUntil(() => this.head() === this);
     await this.#chooseCluster();
+    if (this.waitLeftMs() <= 0) this.leaveLines(); // it needs no queue position
     if (!this.wanted()) return false;
     const session = this.context.session(this.target.link);
     const holding = new Holding(this.terms.paths, this.changed, this.owner);

@@ -41,7 +41,7 @@ export abstract class Claim {
   constructor(
     readonly context: Context,
     readonly terms: Terms,
-    readonly lineKeys = terms.paths,
+    private lineKeys = terms.paths,
   ) {
     this.holding = new Holding(terms.paths, this.changed);
     this.target = new Target(context.router, [...terms.paths].sort(byBytes)[0]!);
@@ -112,6 +112,7 @@ export abstract class Claim {
       if (!lines.get(key)?.size) lines.delete(key);
     }
     this.wakeNext();
+    this.lineKeys = [];
   }
 
   #firstBlocking(key: string, before?: Claim): Claim | undefined {

@@ -48,6 +48,7 @@ export class LeaseRequest extends Claim {
       if (this.head().holding.queued && this.waitLeftMs() <= 0) throw TIMED_OUT;
       await this.changed.wait(Math.max(this.waitLeftMs(), TICK_MS));
     }
+    if (this.waitLeftMs() <= 0 && !this.terms.locks) this.leaveLines(); // it needs no queue position
     while (this.wanted()) {
       const response = await this.#poll();
       const lease = response?.queued ? await this.#waitInQueue() : response;

@@ -17,9 +17,6 @@ const HEAD_START_MS = 100;
 const MAX_LONG_POLLS = 4;
 const STATUS_LASTS_MS = 30_000;
 
-/** The methods that keep or release locks. They must not wait behind a backlog of other requests. */
-const URGENT = /\/(Adopt|Extend|Release|Cancel|EndSession)$/;
-
 export type Wanted = () => boolean;
 
 class Node extends Connections {
@@ -57,6 +54,8 @@ export class Link {
   readonly #tls: () => SecureContext;
   readonly #moved = new Signal();
   readonly #slots = new Semaphore(CONNECTIONS);
+  /** Each method has its own queue for the slots, so a backlog of reads cannot starve an extension. */
+  readonly #queues = new Map<string, Semaphore>();
   #endpoints: readonly string[];
   #longPolls = 0;
   #interruptions = 0;
@@ -111,9 +110,11 @@ export class Link {
 
   /** Repeats a request until it is answered or rejected. It throws an UnavailableError once the answer is no longer wanted. */
   async call(method: string, body: Json, wanted: Wanted, session?: string): Promise<Json> {
+    const queue = this.#queues.get(method) ?? new Semaphore(CONNECTIONS);
+    this.#queues.set(method, queue);
     for (let tries = 1; wanted() && !this.#closed; tries++) {
       try {
-        const answer = await this.#slots.run(async () => wanted() && this.attempt(method, body, session), { urgent: URGENT.test(method) });
+        const answer = await queue.run(() => this.#slots.run(async () => wanted() && this.attempt(method, body, session)));
         if (answer) return answer;
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw error;

@@ -22,23 +22,22 @@ export class Signal {
   }
 }
 
-/** Admits tasks in arrival order, urgent ones first. */
+/** Admits tasks in arrival order. */
 export class Semaphore {
   readonly #queue: (() => void)[] = [];
-  readonly #urgent: (() => void)[] = [];
   #free: number;
 
   constructor(size: number) {
     this.#free = size;
   }
 
-  async run<T>(task: () => Promise<T>, { urgent = false } = {}): Promise<T> {
+  async run<T>(task: () => Promise<T>): Promise<T> {
     if (this.#free) this.#free--;
-    else await new Promise<void>((resolve) => (urgent ? this.#urgent : this.#queue).push(resolve));
+    else await new Promise<void>((resolve) => this.#queue.push(resolve));
     try {
       return await task();
     } finally {
-      const next = this.#urgent.shift() ?? this.#queue.shift();
+      const next = this.#queue.shift();
       if (next) next();
       else this.#free++;
     }
