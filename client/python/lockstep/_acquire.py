@@ -39,6 +39,7 @@ class SessionClaim(Claim):
     def __init__(self, core: Core, terms: Terms, outer: Claim | None, *, explicit: bool) -> None:
         super().__init__(core, terms, outer)
         self._explicit = explicit
+        self._child_is_explicit = False
         self.margin = min(core.ttl, terms.hold or math.inf) / 6 if terms.margin is None else terms.margin
         self._owner: _Owner = outer._owner if isinstance(outer, SessionClaim) else _Owner(self.number + 1, outer)
         self._session: Session | None = None
@@ -59,7 +60,12 @@ class SessionClaim(Claim):
             return
         self.check_breaker()
         self._check_event_loop()
+        enclosing = self._enclosing()
+        for claim in enclosing:
+            claim.nested_waiters.add(self)
         try:
+            if loss := next(filter(None, map(Claim.loss, enclosing)), None):
+                raise loss
             # A request needs a new place in the queue if its session or its grant ends too early.
             while not self.stopped and not await self._attempt():
                 self.target.link.progress_at = now()
@@ -69,6 +75,9 @@ class SessionClaim(Claim):
             if isinstance(error, Deadlock) or not self.core.may_explain():
                 raise
             raise NotAcquired(f"{error}{await self._name_holders(0.25)}", error.reason) from None
+        finally:
+            for claim in enclosing:
+                claim.nested_waiters.remove(self)
 
     async def release(self) -> bool:
         self.outer = None  # or hand-over-hand locking would build an endless chain
@@ -99,6 +108,7 @@ class SessionClaim(Claim):
                     "request with lock(a, b), nest this call in the inner grant with within=, or make it independent with detached=True",
                     "second_child",
                 )
+            outer._child_is_explicit = self._explicit
         claims.append(self)
 
     def _reenter(self) -> bool:
@@ -109,8 +119,8 @@ class SessionClaim(Claim):
             if not isinstance(claim, SessionClaim) or claim._owner is not self._owner:
                 if held.overlaps(terms):
                     raise _self_wait(held, "an adopted lease does not share its owner with other calls")
-            elif claim.transferable and not self._explicit and held.overlaps(terms) and not (held.shared and terms.shared):
-                raise _self_wait(held, "no `with` statement entered that lock, so pass within= to nest, or detached=True to wait for it")
+            elif claim.transferable and not claim._child_is_explicit and held.overlaps(terms) and not (held.shared and terms.shared):
+                raise _self_wait(held, "no `with` statement entered that lock, so pass it as within=, or wait with detached=True")
             elif set(held.paths) & set(terms.paths):
                 if loss := claim.loss():
                     raise loss
@@ -128,9 +138,9 @@ class SessionClaim(Claim):
         """Rejects a blocking call that would freeze the task that it has to wait for."""
         if not (self._blocking and self._event_loop and self.terms.wait):
             return
-        for other in self.core.calls.copy():
+        for other in self.core.calls.copy().difference(self.stack()):
             if isinstance(other, SessionClaim) and other._event_loop is self._event_loop and not other._blocking:
-                conflicts = (self.terms.exclusive or other.terms.exclusive) and set(self.terms.paths) & set(other.terms.paths)
+                conflicts = (self.terms.exclusive or other.terms.exclusive) and self.terms.overlaps(other.terms)
                 if conflicts and not other.stopped and not other.lost.is_set and (other.granted or not self.outer):
                     raise Deadlock("this call would block the event loop of the task that it waits for: use `async with`", "deadlock")
 
@@ -158,8 +168,6 @@ class SessionClaim(Claim):
             await self._wait(_POLL)
         if self.stopped:
             return False
-        if self.outer and (loss := self.outer.loss()):
-            raise loss
         session = self._session = self.core.session(link)
         holding = self.holding = session.acquire(self.terms, self._owner.number, self.began + self.terms.wait)
         while not self.stopped and not holding.settled and not holding.error:

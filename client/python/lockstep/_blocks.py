@@ -17,10 +17,16 @@ from types import FrameType
 from typing import Any
 
 from . import _native
+from ._claim import Claim
+from ._clock import now
+from ._errors import LockLost
 from ._grant import Grant
 from ._host import running_loop
 
 _ENTER_METHODS = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
+_WITH_OPCODES = ("SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
+_CALL_AND_AWAIT_OPCODES = ("CALL", "GET_AWAITABLE", "PUSH_NULL", "LOAD_CONST", "SEND", "YIELD_FROM", "CACHE", "EXTENDED_ARG")
+_CANCEL_DELAY = 1.0  # a child task may get its lock while a cancellation is on its way to it
 
 
 class Caller:
@@ -46,17 +52,24 @@ def current_caller() -> Caller:
 
 class Block:
     grant: Grant
+    opened_at = 0.0
 
     def __init__(self, entered_from: FrameType) -> None:
         self.caller = current_caller()
-        self.opener, self.frame, method = opener(entered_from), entered_from, ""
+        self.opener, self.frame = opener(entered_from), entered_from
         while self.frame.f_back and _enters_for_its_caller(self.frame, self.frame.f_back):
-            self.frame, method = self.frame.f_back, self.frame.f_code.co_name
-        self.transferable = method.startswith("enter_") or _enters_manually(self.frame)
-        self.interrupted = False
-        """The loss of any grant has canceled the task while this block was open."""
+            self.frame = self.frame.f_back
+        self.transferable = not _is_at_with_statement(self.frame)
         self._task: Any = None
         self._canceled = False
+
+    def open(self, grant: Grant) -> None:
+        self.grant, self.opened_at, grant._claim.transferable = grant, now(), self.transferable
+        self.caller.blocks.append(self)
+
+    def is_unwound_by_loss(self, error: BaseException) -> bool:
+        """Cancellations do not carry their cause, so any loss in the process during the block counts."""
+        return Claim.loss_reported_at >= max(self.grant._claim.began, self.opened_at - _CANCEL_DELAY) and _is_interruption(error)
 
     def cancel_at_loss(self) -> None:
         self._task = sys.modules["asyncio"].current_task()
@@ -64,10 +77,8 @@ class Block:
 
         def cancel() -> None:
             block = ref()
-            if block and block._task and not block._canceled:
+            if block and block._task and not block._canceled and block.grant.lost:  # updates loss_reported_at
                 block._canceled = block._task.cancel()
-                for other in block.caller.blocks.copy():
-                    other.interrupted = True
 
         def on_loss() -> None:
             with suppress(RuntimeError):  # the loop is closed
@@ -81,6 +92,14 @@ class Block:
         return self._canceled and getattr(task, "uncancel", lambda: 0)() == 0  # new in Python 3.11
 
 
+def _is_interruption(error: BaseException) -> bool:
+    """Finds a LockLost or any kind of cancellation, even if it was wrapped or grouped."""
+    if isinstance(error, LockLost) or not isinstance(error, Exception):
+        return True
+    members = error.exceptions if sys.version_info >= (3, 11) and isinstance(error, ExceptionGroup) else ()
+    return any(_is_interruption(inner) for inner in (error.__context__, *members) if inner is not None)
+
+
 def opener(frame: FrameType) -> object:
     """Returns what the entry and the exit of one block have in common: their wrapper, or their frame."""
     if frame.f_code.co_name not in (*_ENTER_METHODS, "__exit__", "__aexit__"):
@@ -89,10 +108,10 @@ def opener(frame: FrameType) -> object:
     return getattr(wrapper, "_exit_callbacks", wrapper)  # ExitStack.pop_all moves these to a new stack
 
 
-def _enters_manually(frame: FrameType) -> bool:
-    """Recognizes `lock.__enter__()`, and a pool that runs that method as `job(*args)`."""
-    code = frame.f_code
-    return "__enter__" in code.co_names or "__aenter__" in code.co_names or dis.opname[code.co_code[frame.f_lasti]] == "CALL_FUNCTION_EX"
+def _is_at_with_statement(frame: FrameType) -> bool:
+    """Reports whether the frame is entering a `with` or `async with`. Unknown bytecode safely counts as no."""
+    operations = (dis.opname[code] for code in frame.f_code.co_code[frame.f_lasti :: -2])
+    return next((name for name in operations if name not in _CALL_AND_AWAIT_OPCODES), "") in _WITH_OPCODES
 
 
 def _enters_for_its_caller(frame: FrameType, caller: FrameType) -> bool:

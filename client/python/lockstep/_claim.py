@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from typing import ClassVar
 
 from ._clock import Span, now
 from ._core import Call, Core
@@ -28,6 +29,8 @@ class Claim(Call[None]):
     """Keeps the Client alive, which would otherwise close when the application drops it."""
     transferable = False
     """Its block was entered without a `with` statement, so it may have been passed to a worker."""
+    loss_reported_at: ClassVar[float] = -math.inf
+    """When any claim of the process last reported a loss."""
 
     def __init__(self, core: Core, terms: Terms, outer: Claim | None = None) -> None:
         super().__init__(core, Target(core.router, min(terms.paths)))  # the server routes by the smallest path
@@ -35,6 +38,7 @@ class Claim(Call[None]):
         self.host = current_host()
         self.holding = Holding(terms)
         self.lost, self.ended = Latch(), Latch()
+        self.nested_waiters: set[Claim] = set()
         self._loss: dict[None, tuple[str, str, Span]] = {}  # setdefault picks the first one without a mutex
 
     async def acquire(self) -> None:
@@ -99,6 +103,8 @@ class Claim(Call[None]):
             if self.outer and self._delayed_at().rejection:
                 return  # the blocker is waiting for a move, which may be waiting for the outer grant
             await self.holding.changed.wait(_RECHECK_EVERY if self.outer else math.inf)
+        if now() >= self.began + self.terms.wait:  # it needs no place in the queue, so later calls can proceed
+            self.core.unqueued.leave(self)
 
     def _delayed_at(self) -> Target:
         """Returns the target of the running request that this one is waiting for, or else its own."""
@@ -158,6 +164,8 @@ class Claim(Call[None]):
             self._lose("its longest hold is over", "hold_expired")
         elif left <= self.margin:
             self._lose("it could not be extended in time", "not_extended")
+        if self._loss and self._loss[None][1] != "canceled":  # secondary losses must not cause further ones
+            Claim.loss_reported_at = now()
         return self._error(*self._loss[None][:2]) if self._loss else None
 
     def problem(self) -> LockLost | None:
@@ -194,6 +202,8 @@ class Claim(Call[None]):
             except Exception:
                 logger.exception("on_lost of %s has failed", self.terms.paths[0])
 
+        for waiter in self.nested_waiters.copy():  # the work cannot stop while it waits for them
+            waiter.fail(loss)
         if loss.reason != "closed":
             self.core.warn(self.host, str(loss))
         if on_lost:

@@ -120,7 +120,7 @@ class Client:
             link: The http or https URL of your job or trace, which others see while you hold the locks.
             reentrant: If an outer grant already holds the locks, share that grant and its terms.
             within: The outer grant. The default is the enclosing `with` block of this thread or task.
-            detached: Ignore enclosing blocks, and let any thread or task call `release`.
+            detached: Ignore enclosing blocks.
             on_lost: Called once, in a thread or greenlet of its own, when the work must stop.
         """
         check_flags(reentrant=reentrant, detached=detached)

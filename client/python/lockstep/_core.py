@@ -278,8 +278,10 @@ class Core:
         self._interrupt("it belongs to the parent process", "forked")
 
     def exit(self) -> None:
-        """Releases all locks, unless a daemon thread may still be working under one. Then they expire."""
+        """Releases all locks, unless a thread or a child process may still be working. Then they expire."""
         alone = all(thread is threading.current_thread() or thread.name == "lockstep" for thread in threading.enumerate())
+        if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].active_children():  # its exit hook may run later
+            alone = False
         for call in self.calls.copy():
             if alone or not call.granted:
                 call.stop()

@@ -73,7 +73,7 @@ class Grant:
         async def release_async() -> None:
             if first and not claim.core.loop.is_current():  # the garbage collector can end a block in the background thread
                 if not await claim.ended.wait_async(RELEASE_TIMEOUT) and not claim.loss() and claim.core.may_warn():
-                    logger.warning("%s stays taken until a node responds or its TTL expires", self.path)
+                    logger.warning("%s remains held until a node responds or its TTL expires", self.path)
                 claim.core.rest_before_fork()
             if claim.loss():
                 self.check()

@@ -110,7 +110,7 @@ class Link:
         """Repeats a request until it is answered or rejected. It raises Unavailable once the answer is no longer wanted."""
         tries = 0
         while True:
-            await self._slots.acquire(urgent=method.endswith("/Extend"))  # a backlog of reads must not cost a lock
+            await self._slots.acquire(method)  # a backlog of reads must not starve other requests
             try:
                 if not wanted():
                     raise Unavailable(self.describe())

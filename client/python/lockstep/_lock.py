@@ -95,21 +95,17 @@ class Lock:
     def release_async(self) -> Coroutine[Any, Any, None]:
         """Releases what this thread or task last acquired through this object, or raises RuntimeError."""
         try:
-            # A holder that has lost a detached lock comes before its successor, whose grant it must not release.
-            return self._mine().pop(0 if self._terms.detached else -1).release_async()
+            return self._mine().pop().release_async()
         except IndexError:
-            raise RuntimeError(f"this thread or task does not hold {self!r}: release the grant instead, or use detached=True") from None
+            raise RuntimeError(f"this thread or task does not hold {self!r}: release the grant instead") from None
 
     acquire = blocking(acquire_async)
     try_acquire = blocking(try_acquire_async)
     release = blocking(release_async)
 
     def _mine(self) -> list[Grant]:
-        grants = self._acquired.setdefault(self if self._terms.detached else current_caller(), [])
-        for grant in grants.copy():
-            if grant._released:
-                with suppress(ValueError):  # another thread was quicker
-                    grants.remove(grant)
+        grants = self._acquired.setdefault(current_caller(), [])
+        grants[:] = [grant for grant in grants if not grant._released]
         return grants
 
     def _outer(self, core: Core) -> Claim | None:
@@ -150,21 +146,21 @@ class Lock:
     _acquire = blocking(_acquire_async)
 
     def _open(self, block: Block, grant: Grant) -> Grant:
-        block.grant, grant._claim.transferable = grant, block.transferable
-        block.caller.blocks.append(block)
+        block.open(grant)
         self._blocks.append(block)
         return grant
 
     def _find(self, frame: FrameType | None) -> Block:
         """Returns the block that is ending, possibly in another thread than it began in."""
         blocks, closer = self._blocks.copy(), frame and opener(frame)
-        found = [block for block in reversed(blocks) if block.opener is closer or len(blocks) == 1]
-        if len(found) != 1:  # threads may share a wrapper, and manual calls have none
-            mine = [block for block in found[::-1] or blocks if block.caller is current_caller()]
-            found = list(on_stack(mine)) or mine[-1:] or found
+        found = [block for block in blocks if block.opener is closer]
+        for block in on_stack(block for block in found or blocks if not block.transferable):
+            return block
+        found = found or [block for block in blocks if block.transferable or len(blocks) == 1]
         if not found:
-            raise RuntimeError(f"this thread or task has not entered {self!r}")
-        return found[0]
+            raise RuntimeError(f"{self!r} has no open block")
+        # Manual calls are ambiguous. A holder that has lost the lock must not end its successor's block.
+        return min(reversed(found), key=lambda block: (not block.grant.lost, block.caller is not current_caller()))
 
     def _close(self, block: Block, error: BaseException | None) -> bool:
         """Ends a block, and returns whether its release has started. It is idempotent.
@@ -176,8 +172,8 @@ class Lock:
             with suppress(ValueError):
                 blocks.remove(block)
         claim = block.grant._claim
-        if error is not None and block.interrupted and claim.holding.users == 1 and not claim.loss():
-            claim.interrupt("the loss of another lock has canceled its block", "canceled")
+        if error is not None and claim.holding.users == 1 and not claim.loss() and block.is_unwound_by_loss(error):
+            claim.interrupt("the loss of another lock has interrupted its block", "canceled")
         if error is not None and claim.loss():
             return False
         claim.stop()

@@ -61,26 +61,29 @@ async def sleep(seconds: float) -> None:
 
 
 class Semaphore:
-    """Admits urgent coroutines first, and otherwise in the order of their arrival."""
+    """Serves its queues round-robin, and each one in order of arrival."""
 
     def __init__(self, size: int) -> None:
         self._free = size
-        self._urgent: deque[Signal] = deque()
-        self._normal: deque[Signal] = deque()
+        self._queues: dict[str, deque[Signal]] = {}
 
-    async def acquire(self, *, urgent: bool = False) -> None:
+    async def acquire(self, key: str = "") -> None:
         if self._free:
             self._free -= 1
             return
-        queue = self._urgent if urgent else self._normal
+        queue = self._queues.setdefault(key, deque())
         queue.append(Signal())
         await queue[-1].wait()
 
     def release(self) -> None:
-        if queue := self._urgent or self._normal:
-            queue.popleft().notify()
-        else:
+        if not self._queues:
             self._free += 1
+            return
+        key = next(iter(self._queues))
+        queue = self._queues.pop(key)
+        queue.popleft().notify()
+        if queue:
+            self._queues[key] = queue
 
     __aenter__ = acquire
 

@@ -28,6 +28,7 @@ from unittest import mock
 
 import lockstep
 from lockstep import Deadlock, LockLost, NotAcquired, client, lock
+from lockstep._http import Connection
 from lockstep._link import Link
 
 
@@ -265,7 +266,8 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         with for_worker:
             self.assertRaisesRegex(Deadlock, "within=", below.acquire)
             lock(self.path + "/below", within=grant, wait=0).acquire().release()
-            with lock(self.path + "-other"):
+            with lock(self.path + "-other") as other:
+                self.assertRaises(Deadlock, lock(self.path + "/below", within=other).acquire)
                 self.assertRaisesRegex(Deadlock, "within=", below.acquire)
         outer.__enter__()
         self.assertFalse(self.is_nested())
@@ -385,7 +387,9 @@ child.join()
 
     async def test_blocking_the_holder(self) -> None:
         grant = await asyncio.create_task(lock(self.path).acquire_async())
-        self.assertRaisesRegex(Deadlock, "async with", lock(self.path, wait=5).acquire)
+        for path in self.path, self.path + "/below":
+            self.assertRaisesRegex(Deadlock, "async with", lock(path, wait=5).acquire)
+        lock(self.path + "/below", within=grant).acquire().release()
         await grant.release_async()
 
     def test_reentry_after_a_loss(self) -> None:
@@ -484,14 +488,34 @@ with lockstep.Client(ttl=3) as own, own.adopt({lease.secret!r}) as grant:
         with ExitStack() as stack, mock.patch.object(Link, "attempt", fail_once), client.adopt(secret) as grant:
             grant.check()
 
-    async def test_extension_overtakes_reads(self) -> None:
+    async def test_reads_do_not_starve_other_requests(self) -> None:
         resume = threading.Event()
         async with lock(self.path, hold=600) as grant:
             client._running().loop.call(resume.wait)
             reads = [asyncio.create_task(client.get_value_async(self.path)) for _ in range(50)]
             with mock.patch.object(Link, "attempt", autospec=True, side_effect=Link.attempt) as attempt:
-                await asyncio.gather(*reads, grant.extend_async(600), asyncio.to_thread(resume.set))
-        self.assertLess([call.args[1] for call in attempt.call_args_list].index("LockService/Extend"), 25)
+                lease = client.acquire_lease_async(self.path + "-lease", ttl=60)
+                await asyncio.gather(*reads, grant.extend_async(600), lease, asyncio.to_thread(resume.set))
+        for method in "LockService/Extend", "LeaseService/Acquire":
+            self.assertLess([call.args[1] for call in attempt.call_args_list].index(method), 25)
+
+    def test_stale_read_tries_other_nodes(self) -> None:
+        post, tried = Connection.post, []
+
+        async def fail_at_first_node(connection: Connection, method: str, request: Any, headers: str) -> Any:
+            if "consistency" in request:
+                tried.append(next(node for node in home._nodes.values() if connection in node.busy))
+                if tried[-1] is tried[0]:
+                    raise lockstep.Unavailable("")
+            response = await post(connection, method, request, headers)
+            response.get("status", {}).update(quorum=False, serving=False)  # no node is better than another
+            return response
+
+        host, _, port = client.config.endpoints[0].rpartition(":")
+        with lockstep.Client(endpoints=[f"{host}:{port}", f"{host}:0{port}"], only_endpoints=True) as own:
+            home, stale = own._running().router.home, {"path": self.path, "consistency": {"staleNs": -1}}
+            with mock.patch.object(Connection, "post", fail_at_first_node):
+                asyncio.run(own._read(self.path, lambda link, _, wanted: link.call("LockService/GetLock", stale, wanted)))
 
     def test_certificates_as_text(self) -> None:
         ca, cert, key = (Path(file).read_text() for file in (client.config.ca, client.config.cert, client.config.key))
@@ -575,6 +599,90 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
         self.assertEqual((free(outer.path), free(inner.path)), (False, False))
         for grant in outer, inner:
             self.assertRaises(LockLost, grant.release)
+
+    async def test_child_task_that_a_loss_cancels_keeps_its_margin(self) -> None:
+        async def child() -> None:
+            async with lockstep.Client(ttl=600).lock(self.path + "-child"):
+                command("release", self.path, "--force", "--now")
+                await asyncio.Event().wait()
+
+        with self.assertRaises(LockLost):
+            async with lock(self.path):
+                await asyncio.gather(child())
+        self.assertFalse(free(self.path + "-child"))
+
+    def test_block_that_a_loss_unwinds_keeps_its_margin(self) -> None:
+        own = lockstep.Client(ttl=600)
+        with self.assertRaises(KeyError), own.lock(self.path + "-unrelated"):
+            with self.assertRaises(OSError), own.lock(self.path + "-outer"):
+                try:
+                    with own.lock(self.path):
+                        command("release", self.path, "--force", "--now")
+                except LockLost as loss:
+                    raise OSError from loss
+            raise KeyError
+        self.assertEqual((free(self.path + "-outer"), free(self.path + "-unrelated")), (False, True))
+
+    def test_loss_ends_a_deeply_nested_wait(self) -> None:
+        busy = self.path + "-busy"
+        with lock(busy), ThreadPoolExecutor() as pool:
+            with self.assertRaises(LockLost), lock(self.path, detached=True), lock(self.path + "-inner") as inner:
+                waiting = pool.submit(lock(busy, within=inner, wait=20).acquire)
+                eventually(lambda: client.explain(busy).waiters)
+                command("release", self.path, "--force", "--now")
+                self.assertIsInstance(waiting.exception(), LockLost)
+
+    def test_release_after_an_unreleased_loss(self) -> None:
+        shared = lock(self.path, detached=True)
+        shared.acquire()
+        command("release", self.path, "--force", "--now")
+        shared.acquire()
+        shared.release()
+        self.assertTrue(free(self.path))
+
+    def test_late_manual_exit_spares_the_successor(self) -> None:
+        shared = lock(self.path)
+        with ThreadPoolExecutor(1) as pool:
+            first = pool.submit(shared.__enter__).result()
+            command("release", self.path, "--force", "--now")
+            first.lost.wait()
+            pool.submit(shared.__enter__).result()
+            pool.submit(shared.__exit__, None, None, None).exception()
+            self.assertFalse(free(self.path))
+            pool.submit(shared.__exit__, None, None, None).result()
+
+    def test_pool_that_enters_a_block_as_a_job(self) -> None:
+        outer = lock(self.path)
+        jobs: list[Callable[[], object]] = [outer.__enter__, self.is_nested]
+        self.assertFalse((lambda: [job() for job in jobs])()[1])
+        outer.__exit__(None, None, None)
+
+    async def test_tries_do_not_wait_for_each_other(self) -> None:
+        attempt, sent = Link.attempt, set()
+
+        async def need_both(link: Link, method: str, request: Any, *args: Any) -> Any:
+            if method == "LockService/Acquire":
+                sent.add(request["owner"])
+                if len(sent) < 2:
+                    raise lockstep.Unavailable("")
+            return await attempt(link, method, request, *args)
+
+        with lock(self.path), mock.patch.object(Link, "attempt", need_both):
+            self.assertFalse(any(await asyncio.gather(*(lock(self.path).try_acquire_async() for _ in range(2)))))
+
+    def test_exit_spares_a_working_child(self) -> None:
+        self.program("""
+import atexit, multiprocessing.util
+atexit.register(lockstep._core._at_exit)  # as if lockstep had been imported last
+grant = lockstep.Client(ttl=600).lock(path).acquire()
+def work():
+    try:
+        lockstep.lock(path, wait=2).acquire()
+        sys.exit("the parent has released its lock")
+    except lockstep.NotAcquired:
+        pass
+multiprocessing.get_context("fork").Process(target=work).start()
+""")
 
     async def test_cancellation_releases(self) -> None:
         async def work() -> None:
