@@ -128,6 +128,8 @@ class SessionClaim(Claim):
                     raise _self_wait(held, "that grant does not cover this request, so release it first")
                 if not terms.reentrant and not held.shared:
                     raise _self_wait(held, "pass reentrant=True to share that grant, or detached=True to wait for it")
+                if (terms.margin or 0) > claim.margin:
+                    raise Rejected(f"the outer grant has a margin of only {claim.margin:g} s: set the margin there", "invalid")
                 self._session, self.holding, self.margin = claim._session, claim.holding, claim.margin
                 self.target.link = claim.target.link
                 self.holding.users += 1

@@ -379,6 +379,7 @@ child.join()
     def test_reentrant(self) -> None:
         shared = lock(self.path, reentrant=True)
         with shared as outer:
+            self.assertRaisesRegex(lockstep.Rejected, "margin", lock(self.path, reentrant=True, margin=10).acquire)
             with shared as inner:
                 self.assertEqual(inner.token, outer.token)
             self.assertFalse(free(self.path))
