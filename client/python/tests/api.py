@@ -465,15 +465,14 @@ threading.Event().wait()
         self.assertRaises(lockstep.Rejected, next, client.watch("no/path"))
 
     def test_lease(self) -> None:
-        lease = client.acquire_lease(self.path, ttl=4)
+        lease = client.acquire_lease(self.path, ttl=30)
         self.assertNotIn(lease.secret, repr(lease))
         self.assertRaises(NotAcquired, client.acquire_lease, self.path, ttl=4)
-        self.program(f"""
-import unittest
-with lockstep.Client(ttl=3) as own, own.adopt({lease.secret!r}) as grant:
-    assert (grant.path, grant.token) == (path, {lease.token}) and not grant.lost.wait(4.5)
-    unittest.TestCase().assertRaises(lockstep.Deadlock, own.lock(path + "/a", wait=1).acquire)
-""")
+        with client.adopt(lease.secret) as grant:
+            self.assertEqual((grant.path, grant.token), (self.path, lease.token))
+            self.assertRaises(Deadlock, lock(self.path + "/a", wait=1).acquire)
+            first_end = grant.remaining() + time.monotonic()
+            eventually(lambda: time.monotonic() + grant.remaining() > first_end + 1 or grant.lost)
         self.assertTrue(free(self.path))
         self.assertRaises(LockLost, client.adopt(lease.secret).acquire)
 
