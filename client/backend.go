@@ -81,12 +81,11 @@ func (b internalAPI) Acquire(ctx context.Context, path string, opts ...LockOptio
 }
 
 // EndOnJeopardy makes a grant of an explicit session treat jeopardy as a loss, as the default session does.
-// Its hold gets a stop margin, too, and the grant gets a context, so that Close waits for it.
+// The grant also gets a context, so that Close waits for it.
 func (internalAPI) EndOnJeopardy(g *Grant) {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
 	g.held.endsOnJeopardy = true
-	g.held.reserveMarginLocked()
 	g.held.contextLocked(g.session.cluster.now())
 }
 

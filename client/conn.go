@@ -314,6 +314,12 @@ func (h sessionHooks) Credential() clienthooks.Credential {
 	return clienthooks.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: string(s.cluster.origin())}
 }
 
+func (h sessionHooks) UseFullHolds() {
+	h.session.mu.Lock()
+	defer h.session.mu.Unlock()
+	h.session.fullHolds = true
+}
+
 func (h sessionHooks) Abandon() {
 	h.session.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 }

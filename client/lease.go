@@ -167,6 +167,11 @@ func (l *Lease) extend(ctx context.Context, op string, ttl time.Duration) error 
 		Secret: []byte(l.secret), Token: uint64(l.Token()), HoldNs: int64(ttl), Adopter: l.adopter,
 	}}
 	_, err := l.learn(ctx, q)
+	if err == nil && op == "adopt" && !l.valid() { // validity counts from the first send, which an outage may have delayed
+		again := leaseQuery(op, q.path)
+		again.frame.Body = q.frame.GetBody()
+		_, _ = l.learn(ctx, again) // on failure, the lease is not held
+	}
 	if err == nil && !l.Held() {
 		return &Error{Op: q.op, Path: q.path, Err: ErrLost, Detail: "the lease was extended, but expired before the answer arrived"}
 	}

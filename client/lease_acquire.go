@@ -88,12 +88,20 @@ func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOpti
 // another.
 func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
 	q := routed{op: "acquire", path: r.Path, wait: options.wait, stays: r.Secret != "", failIfMoving: r.FailIfMoving}
+	paths := []string{r.Path}
 	for _, other := range r.And {
-		q.path = min(q.path, other.Path) // its owner decides
+		paths = append(paths, other.Path)
 	}
+	q.path = slices.Min(paths) // its owner decides
+	turn := t.homeCluster().defaultSession.order.join(paths)
+	defer turn.leave()
 	var l *Lease
 	var strays []*Lease
 	err := route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) error {
+		wait, err := turn.await(ctx, cluster, wait)
+		if err != nil {
+			return err
+		}
 		if err := cluster.links[0].breaker.reject(ctx, q.op, r.Path, wait); err != nil {
 			return err
 		}
@@ -102,7 +110,7 @@ func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptio
 		}
 		l = cluster.Lease(r.Secret)
 		l.onQueued = r.OnQueued
-		err := l.acquire(ctx, r.message(new(options.waiting(wait)), cluster.cfg.Host))
+		err = l.acquire(ctx, turn, r.message(new(options.waiting(wait)), cluster.cfg.Host))
 		if l.stray {
 			strays = append(strays, l)
 		}
@@ -165,11 +173,14 @@ func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireL
 }
 
 // acquire repeats a request until the lease is held or rejected. It also repeats one whose response came too late to be relied on.
-func (l *Lease) acquire(ctx context.Context, m *lockstepv1.AcquireLease) error {
+func (l *Lease) acquire(ctx context.Context, turn *turn, m *lockstepv1.AcquireLease) error {
 	for begun := false; !l.valid(); begun = true {
 		q := leaseQuery("acquire", m.GetPath())
 		q.frame.Body = &lockstepv1.ClientFrame_AcquireLease{AcquireLease: m}
 		waits, err := l.learn(ctx, q)
+		if !begun && (!errors.Is(err, ErrUnavailable) || errors.Is(err, ReasonMoving)) {
+			turn.responded(waits, err)
+		}
 		switch {
 		case waits:
 			l.await(ctx)

@@ -130,3 +130,15 @@ func TestLateExtensionDoesNotReviveALease(t *testing.T) {
 		acquire(t, session(t, h.client), "/b", client.WithWait(time.Minute))
 	})
 }
+
+func TestAdoptionSurvivesADelayedRequest(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		l, err := h.client.AcquireLease(t.Context(), client.LeaseRequest{Path: "/b", TTL: 350 * time.Millisecond})
+		require.NoError(t, err)
+		h.delay(200*time.Millisecond, time.Millisecond)
+		mono.AfterFunc(150*time.Millisecond, func() { h.delay(time.Millisecond, time.Millisecond) })
+		adopted, err := h.client.AdoptLease(t.Context(), l.Secret(), 100*time.Millisecond)
+		require.NoError(t, err)
+		assert.True(t, adopted.Held())
+	})
+}

@@ -66,21 +66,22 @@ func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) 
 }
 
 // acquire acquires locks together, and retries while their paths are moving.
-func (s *Session) acquire(ctx context.Context, options lockOptions, locks ...*Lock) (grants []*Grant, err error) {
+func (s *Session) acquire(ctx context.Context, options lockOptions, locks ...*Lock) ([]*Grant, error) {
 	call, err := beginCall(s.cluster, &s.order, &options, pathsOf(locks)...)
 	if err != nil {
 		return nil, err
 	}
-	err = s.route(ctx, routed{op: "acquire", path: locks[0].path, wait: options.wait}, func(wait time.Duration) (err error) {
-		wait, err = call.turn.await(ctx, s.cluster, wait)
-		if err != nil {
+	return call.run(ctx, func(ctx context.Context) (grants []*Grant, err error) {
+		err = s.route(ctx, routed{op: "acquire", path: locks[0].path, wait: options.wait}, func(wait time.Duration) (err error) {
+			wait, err = call.turn.await(ctx, s.cluster, wait)
+			if err != nil {
+				return err
+			}
+			grants, err = s.acquireOnce(ctx, call, options.waiting(wait), locks...)
 			return err
-		}
-		grants, err = s.acquireOnce(ctx, call, options.waiting(wait), locks...)
-		return err
+		})
+		return grants, err
 	})
-	call.finish(grants)
-	return grants, err
 }
 
 // acquireOnce makes one request.
@@ -157,6 +158,8 @@ type acquisition struct {
 	// Guarded by Session.mu.
 
 	release *release
+	// waits cancels the requests that are waiting under the grant.
+	waits []*context.CancelCauseFunc
 	// detached is set once the grant is released, or its stop margin has passed. lost is its loss at that time, if any.
 	detached bool
 	lost     error

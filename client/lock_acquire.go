@@ -22,6 +22,8 @@ type acquire struct {
 	msg    lockstepv1.Acquire
 	caller *lockCall
 	scoped bool
+	// reenters is the enclosing grant that the request shares, if any.
+	reenters *held
 
 	// Guarded by Session.mu until run has returned nil.
 
@@ -85,6 +87,10 @@ func (a *acquire) run(ctx context.Context, o *lockOptions) error {
 	if err := cmp.Or(s.closedLocked(a.op, a.path), a.chooseOwnerLocked(o)); err != nil {
 		return err
 	}
+	if h := a.reenters; h != nil {
+		h.reentries++
+		defer func() { h.reentries-- }()
+	}
 	s.grants.users[a.owner()]++
 	defer s.grants.users.decrement(a.owner())
 	if err := a.awaitIdleOwnerLocked(ctx); err != nil {
@@ -125,7 +131,7 @@ func (a *acquire) decidedLocked(d decision) {
 	s := a.session
 	s.grants.inFlight.decrement(a.owner())
 	s.wakeLocked()
-	a.advanceTurnLocked(d.err)
+	a.advanceTurnLocked(false /* queued */, d.err)
 	switch {
 	case d.err != nil:
 		a.notifyLocked(d.err)
@@ -150,9 +156,9 @@ func (a *acquire) decidedLocked(d decision) {
 }
 
 // advanceTurnLocked reports a response to the send order, unless the caller has stopped waiting.
-func (a *acquire) advanceTurnLocked(err error) {
+func (a *acquire) advanceTurnLocked(queued bool, err error) {
 	if !a.notified && !a.abandoned {
-		a.caller.turn.responded(err)
+		a.caller.turn.responded(queued, err)
 	}
 }
 
@@ -175,9 +181,6 @@ func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
 		// sending, even if the state has reported the grant, too. An acquire without a hold may re-enter a grant with
 		// one, but has not read the clocks.
 		h.setHold(a.first, remaining)
-	}
-	if a.scoped && len(h.handles) == 0 {
-		h.reserveMarginLocked()
 	}
 	lock := p.lock
 	if lock.options.within != nil { // hand-over-hand locking must not retain every earlier grant

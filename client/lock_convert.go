@@ -51,7 +51,10 @@ func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error 
 	if err != nil {
 		return err
 	}
-	return c.await(ctx)
+	if err := unlessLost(ctx, g.all(), c.await); err != nil {
+		return err
+	}
+	return g.loss()
 }
 
 // Upgrade converts the grant to ModeExclusive. If two shared holders both wait to upgrade, the
@@ -84,7 +87,7 @@ func (g *Grant) begin(ctx context.Context, to Mode, wait time.Duration) (*conver
 		return reject(ErrLost, ReasonNotHeld, "", h.endCause)
 	case h.converting:
 		return reject(ErrInvalid, ReasonAlreadyWaiting, "another conversion of the grant is in progress", nil)
-	case len(h.handles) > 1 && !to.Covers(h.info.Mode):
+	case len(h.handles)+h.reentries > 1 && !to.Covers(h.info.Mode):
 		return reject(ErrInvalid, "", "a reentrant call shares the grant and relies on its mode: release one of the two first", nil)
 	}
 	c := newConversion(h, to, wait)

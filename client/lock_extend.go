@@ -17,7 +17,7 @@ type extension struct {
 }
 
 // Extend moves the end of a hold (see WithHold): the service ends the grant d from now, where d is 1 ms to 30 days, and
-// the client treats it as valid for slightly less. Extend never shortens a hold. It changes nothing if the grant may
+// the client treats it as lost a stop margin earlier. Extend never shortens a hold. It changes nothing if the grant may
 // last longer already, or has no limit. Token and floor stay as they are, and the grant still ends with its session.
 // The new end applies to all acquisitions of the owner. Extend is safe for concurrent use.
 //

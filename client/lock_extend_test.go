@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/internal/clienthooks"
 	"lockstep/nodes/nodestest"
 )
 
@@ -27,8 +28,10 @@ func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
 		h.Leader()
 		<-mono.After(10 * time.Second) // until the cluster version has risen
 		h.client, h.host = h.connect(t)
+		s := session(t, h.client, client.WithTTL(10*time.Minute))
+		clienthooks.UseFullHolds(s)
 		var err error
-		h.grant, err = session(t, h.client, client.WithTTL(10*time.Minute)).Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
+		h.grant, err = s.Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
 		require.NoError(t, err)
 		test(t, h)
 	})

@@ -30,12 +30,12 @@ type held struct {
 	endCause error
 	// endsOnJeopardy is set if the grant is lost, instead of in jeopardy, when its validity lapses.
 	endsOnJeopardy bool
-	// stopsEarly is set if the validity of a hold ends a stop margin before the hold does.
-	stopsEarly bool
 	// margin runs from the loss until the client stops waiting for the application's release.
 	margin clockwork.Timer
 	// extensions counts the undecided extensions of the hold.
 	extensions int
+	// reentries counts the running Acquire calls that will share the grant.
+	reentries int
 	// revoked is set once a revocation has ended the validity.
 	revoked bool
 	// revocation is the number of the revocation that is being answered, 0 if there is none.
@@ -156,7 +156,7 @@ func (h *held) lost(detail string) *Error {
 // grantSet holds the grants that a session has at the position up to which it has seen its events. Guarded by Session.mu.
 type grantSet struct {
 	byLock map[ownedLock]*held
-	// watched holds the grants whose context is yet to be cancelled.
+	// watched holds the grants whose context or nested waits must end with their validity.
 	watched map[*held]struct{}
 	// users counts each owner's running Acquire calls and attached handles.
 	users ownerCounts
@@ -207,7 +207,7 @@ func (g *grantSet) adopt(s *Session, info GrantInfo) *held {
 		h.loseLocked(h.unknown())
 	}
 	h = &held{session: s, path: info.Path, owner: info.Owner, info: info, capped: info.Until != 0, holdKnown: info.Until == 0}
-	h.endsOnJeopardy, h.stopsEarly = s.isDefault, s.isDefault
+	h.endsOnJeopardy = s.isDefault
 	g.byLock[ownedLock{h.owner, h.path}] = h
 	return h
 }

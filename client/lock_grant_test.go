@@ -11,12 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/clienthooks"
 )
 
 func TestHoldGrantedAtOnceCountsFromTheFirstSending(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		session := s.connect(t, "c").session(t)
+		clienthooks.UseFullHolds(session)
 		s.net.SetLatency("c", "n1", 200*time.Millisecond)
 		s.net.SetLatency("n1", "c", 200*time.Millisecond)
 		sent := mono.Now()
@@ -46,6 +48,7 @@ func TestHoldIsNotMovedByRetries(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		session := s.connect(t, "c").session(t)
+		clienthooks.UseFullHolds(session)
 		sent := mono.Now()
 		drop := true
 		s.with(func() {
@@ -75,7 +78,7 @@ func TestHoldAfterAWaitIsAskedFor(t *testing.T) {
 		// The lock was granted at 8 s. The event arrived and the client asked at 8.3 s,
 		// when 4.7 s remained.
 		asked := mono.Now().Add(-300 * time.Millisecond)
-		assert.Equal(t, asked.Add(4700*time.Millisecond*98/100), got.grant.HeldUntil())
+		assert.Equal(t, asked.Add(4700*time.Millisecond*98/100-4700*time.Millisecond/holdsPerMargin), got.grant.HeldUntil())
 	})
 }
 
@@ -111,6 +114,11 @@ func TestDroppedGrantWarnsAndStaysHeld(t *testing.T) {
 			runtime.GC()
 		}
 		assert.Contains(t, <-warnings, "path=/a acquired_at=")
+		acquired(t, c.session(t).Lock("/b"))
+		for len(warnings) == 0 {
+			runtime.GC()
+		}
+		assert.Contains(t, <-warnings, "path=/b acquired_at=")
 		pass(time.Minute)
 		assert.Equal(t, 1, s.holders("/a"))
 	})

@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -19,22 +20,10 @@ const holdsPerMargin = 6
 // holdSpan returns the validity of a hold that had some time remaining after the reading from.
 func (h *held) holdSpan(from validity.Reading, remaining time.Duration) validity.Span {
 	length := validity.HoldLength(remaining)
-	if h.stopsEarly {
+	if !h.session.fullHolds {
 		length -= min(h.session.Grace(), remaining/holdsPerMargin)
 	}
 	return validity.Since(from, length)
-}
-
-// reserveMarginLocked gives a hold in an explicit session a stop margin, for work that only watches its context.
-func (h *held) reserveMarginLocked() {
-	if h.stopsEarly || !h.capped {
-		return
-	}
-	h.stopsEarly = true
-	if h.holdKnown {
-		now := h.session.cluster.now()
-		h.setHold(now, h.hold.Remaining(now))
-	}
 }
 
 // checkLocked returns nil while the grant is valid, and otherwise a loss or a jeopardy error.
@@ -92,6 +81,11 @@ func (g *Grant) lossLocked() error {
 func (h *held) endValidityLocked(why error) {
 	h.endCause = cmp.Or(h.endCause, why)
 	h.invalidateLocked(why)
+	for _, g := range h.handles {
+		for _, cancel := range g.waits {
+			(*cancel)(h.endCause)
+		}
+	}
 	s := h.session
 	s.wakeLocked()
 	if len(h.handles) == 0 || h.margin != nil || errors.Is(s.cause, ReasonClosed) {
@@ -102,6 +96,50 @@ func (h *held) endValidityLocked(why error) {
 		margin += h.handles[0].lock.options.delay // the service applies no lock delay after a release
 	}
 	h.margin = s.cluster.mono().AfterFunc(margin, h.endMargin)
+}
+
+// unlessLost calls wait with a context that also ends when one of the unreleased grants is lost, and then
+// returns that loss. The work under a grant could not stop within its margin while it waits for a lock.
+func unlessLost(ctx context.Context, grants []*Grant, wait func(context.Context) error) error {
+	if len(grants) == 0 {
+		return wait(ctx)
+	}
+	held, cancel := context.WithCancelCause(withoutDetachedGrants(ctx))
+	defer cancel(nil)
+	for _, g := range grants {
+		defer g.cancelOnLoss(cancel)()
+	}
+	err := wait(held)
+	if !errors.Is(err, context.Canceled) {
+		return err
+	}
+	for _, g := range grants {
+		if loss := g.loss(); loss != nil && errors.Is(context.Cause(held), loss) {
+			return loss
+		}
+	}
+	return err
+}
+
+// cancelOnLoss calls cancel if the grant is lost before its release, and before stop is called.
+func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
+	s, h := g.session, g.held
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	g.waits = append(g.waits, &cancel)
+	switch loss := g.lossLocked(); {
+	case g.detached:
+	case loss != nil:
+		cancel(loss)
+	default:
+		s.grants.watched[h] = struct{}{}
+		s.armLocked(s.cluster.now())
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		g.waits = slices.DeleteFunc(g.waits, func(c *context.CancelCauseFunc) bool { return c == &cancel })
+	}
 }
 
 // endMargin gives up a lost grant that the application has not released within its stop margin.
@@ -122,16 +160,16 @@ func (h *held) endMargin() {
 // logs a warning if that handle is garbage-collected while the lock is held.
 func (g *Grant) warnIfDropped() *Grant {
 	log := g.session.cluster.deps.droppedLog
-	if log == nil || g.lock.options.yield.do != nil { // a yield function still receives the grant
+	if log == nil || g.scoped || g.lock.options.yield.do != nil { // a yield function still receives the grant
 		return g
 	}
-	const maxFrames = 8
+	const maxFrames = 12
 	callers := make([]uintptr, maxFrames)
 	callers = callers[:runtime.Callers(1, callers)]
 	handle := new(*g)
 	runtime.AddCleanup(handle, func(g *Grant) {
 		if !g.over() {
-			log.Warn("lockstep: a grant was dropped without Release; the lock stays held until the client is closed",
+			log.Warn("lockstep: a grant was dropped without Release; the lock stays held until its session ends",
 				"path", g.Path(), "acquired_at", callSite(callers))
 		}
 	}, g)

@@ -125,15 +125,85 @@ func TestDoubleBarrierReportsALossWhileWaiting(t *testing.T) {
 	})
 }
 
-func TestDoInAnExplicitSessionStopsAMarginBeforeItsHoldEnds(t *testing.T) {
+func TestHoldInAnExplicitSessionHasAMargin(t *testing.T) {
 	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
 		other := c.Session(t)
-		require.ErrorIs(t, session(t, cl).Do(t.Context(), "/a", func(ctx context.Context, _ *client.Grant) error {
-			<-ctx.Done()
-			_, err := other.Acquire(t.Context(), "/a", client.WithWait(stopMargin-time.Second))
-			assert.ErrorIs(t, err, client.ErrTimeout)
+		<-acquire(t, session(t, cl), "/a", client.WithHold(30*time.Second)).Context().Done()
+		_, err := other.Acquire(t.Context(), "/a", client.WithWait(stopMargin-time.Second))
+		require.ErrorIs(t, err, client.ErrTimeout)
+	})
+}
+
+func TestNestedWaitEndsWithAnEnclosingGrant(t *testing.T) {
+	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+		other := c.Session(t)
+		acquire(t, other, "/c")
+		a, err := cl.Acquire(t.Context(), "/a")
+		require.NoError(t, err)
+		b, err := cl.Acquire(t.Context(), "/b", client.Within(a))
+		require.NoError(t, err)
+		mono.AfterFunc(time.Second, func() {
+			_, err := admin.InSession(other).Revoke(t.Context(), "/a", a.Token())
+			assert.NoError(t, err)
+		})
+		_, err = cl.Acquire(t.Context(), "/c", client.Within(b), client.WithWait(stopMargin))
+		require.ErrorIs(t, err, client.ErrLost)
+		require.ErrorIs(t, err, client.ReasonRevoked)
+		require.NotErrorIs(t, err, client.ErrTimeout)
+		require.ErrorIs(t, cl.Do(t.Context(), "/d", nothing, client.Within(b)), client.ErrLost)
+		assert.True(t, b.Held())
+		mono.Sleep(2 * stopMargin)
+	})
+}
+
+func TestUpgradeReportsALossWhileWaiting(t *testing.T) {
+	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+		shared := client.WithMode(client.ModeShared)
+		reader := acquire(t, c.Session(t), "/a", shared)
+		g, err := cl.Acquire(t.Context(), "/a", shared, client.WithHold(6*time.Second))
+		require.NoError(t, err)
+		mono.AfterFunc(5500*time.Millisecond, func() { assert.NoError(t, reader.Release(t.Context())) })
+		require.ErrorIs(t, g.Upgrade(t.Context()), client.ErrLost)
+		mono.Sleep(stopMargin)
+	})
+}
+
+func TestLockDelayProtectsWorkThatOutlastsItsSession(t *testing.T) {
+	for _, explicit := range []bool{false, true} {
+		withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+			other := c.Session(t)
+			var holder client.Holder = cl
+			if explicit {
+				holder = session(t, cl)
+			}
+			require.ErrorIs(t, holder.Do(t.Context(), "/a", func(_ context.Context, g *client.Grant) error {
+				if explicit {
+					assert.ErrorIs(t, g.Session().End(t.Context()), client.ErrOutcomeUnknown)
+				} else {
+					assert.NoError(t, cl.Close())
+				}
+				_, err := other.Acquire(t.Context(), "/a", client.WithWait(30*time.Second))
+				require.ErrorIs(t, err, client.ErrTimeout)
+				assert.Equal(t, client.StateExpired, g.Session().State())
+				acquire(t, other, "/a", client.WithWait(time.Minute))
+				return nil
+			}, client.WithLockDelay(30*time.Second)), client.ErrLost)
+		})
+	}
+}
+
+func TestDowngradeRespectsAReentryInFlight(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		h.delay(100*time.Millisecond, 100*time.Millisecond)
+		downgraded := make(chan error, 1)
+		mono.AfterFunc(time.Millisecond, func() { downgraded <- h.grant.Downgrade(t.Context()) })
+		require.NoError(t, h.client.Do(t.Context(), "/a", func(ctx context.Context, _ *client.Grant) error {
+			_, err := session(t, h.client).Lock("/a", client.WithMode(client.ModeShared)).TryAcquire(ctx)
+			assert.ErrorIs(t, err, client.ErrHeld)
 			return nil
-		}, client.WithHold(30*time.Second)), client.ErrLost)
+		}, client.Within(h.grant), client.Reentrant()))
+		require.ErrorIs(t, <-downgraded, client.ErrInvalid)
+		require.NoError(t, h.grant.Downgrade(t.Context()))
 	})
 }
 

@@ -24,6 +24,8 @@ type line struct {
 	turns []*turn
 	// responses counts the responses to the line's requests.
 	responses uint64
+	// contended is set if the last response queued a request.
+	contended bool
 	// moving is the last response if it was a rejection with ReasonMoving.
 	moving error
 }
@@ -68,14 +70,14 @@ func (t *turn) insertLocked() {
 
 // responded records a response to the call, with nil if it was queued or granted. After an error
 // the call keeps or regains its place until it leaves, because it may retry.
-func (t *turn) responded(err error) {
+func (t *turn) responded(queued bool, err error) {
 	t.order.mu.Lock()
 	defer t.order.mu.Unlock()
 	t.insertLocked()
 	for _, path := range t.paths {
 		l := t.order.lines[path]
 		l.responses++
-		l.moving = nil
+		l.contended, l.moving = queued, nil
 		if errors.Is(err, ReasonMoving) {
 			l.moving = err
 		}
@@ -148,10 +150,14 @@ func (t *turn) awaitFront(ctx context.Context, c *Cluster, l line, wait time.Dur
 	ticker := c.mono().NewTicker(sweepInterval)
 	defer ticker.Stop()
 	path := t.paths[0]
-	responses, progressAt := l.responses, c.mono().Now()
+	began := c.mono().Now()
+	responses, progressAt := l.responses, began
 	for blocked := true; blocked; l, blocked = t.blockedBy() {
 		if err := cmp.Or(l.moving, c.rejectInOutage(ctx, path, wait)); err != nil {
 			return err
+		}
+		if l.contended && wait != noLimit && c.mono().Since(began) >= wait {
+			return nil // no time is left to queue, so the service can reject the request now
 		}
 		if l.responses != responses {
 			responses, progressAt = l.responses, c.mono().Now()

@@ -37,7 +37,7 @@ func (g *Grants) all() []*Grant {
 // The request fails at once with:
 //   - [ErrInvalid] and [ReasonSecondChild] if outer already has a child.
 //   - [ErrHeld] and [ReasonDeadlock] if an enclosing grant has the same path. See [Reentrant].
-//   - [ErrLost] if outer is lost.
+//   - [ErrLost] if an enclosing grant is lost. That also ends a wait.
 //   - [ErrInvalid] if outer was released, or belongs to another client or another session of the cluster.
 //   - [ErrInvalid] and [ReasonCrossShard] if it would wait without a limit in another cluster.
 func Within(outer Parent) LockOption {
@@ -72,7 +72,7 @@ type lockCall struct {
 	grants   []*Grant
 }
 
-// beginCall reserves the outer grant's child slot and a place in the send order. The caller must call finish.
+// beginCall reserves the outer grant's child slot and a place in the send order. The caller must call run.
 func beginCall(c *Cluster, order *sendOrder, o *lockOptions, paths ...string) (*lockCall, error) {
 	call := new(lockCall)
 	if len(o.within) == 0 {
@@ -122,13 +122,22 @@ func outerLost(g *Grant, why error) *Error {
 	return &Error{Op: "acquire", Path: g.Path(), Err: ErrLost, Detail: "the outer grant is no longer held", Cause: why}
 }
 
-// finish records the call's grants. It has none if it failed.
-func (call *lockCall) finish(grants []*Grant) {
+// run calls acquire, records the grants and returns the application's handles on them.
+func (call *lockCall) run(ctx context.Context, acquire func(context.Context) ([]*Grant, error)) ([]*Grant, error) {
+	var grants []*Grant
+	err := unlessLost(ctx, call.enclosing, func(ctx context.Context) (err error) {
+		grants, err = acquire(ctx)
+		return err
+	})
 	call.turn.leave()
 	call.stack.mu.Lock()
 	defer call.stack.mu.Unlock()
-	call.returned, call.grants = true, grants
+	call.returned, call.grants = true, slices.Clone(grants)
 	call.enclosing = nil
+	for i, g := range grants {
+		grants[i] = g.warnIfDropped()
+	}
+	return grants, err
 }
 
 // reenters reports whether an enclosing grant has the path, so that the call cannot wait for it.
@@ -210,6 +219,7 @@ func (a *acquire) reenterLocked(g *Grant, o *lockOptions) error {
 		advice = "pass Reentrant to share its grant"
 	default:
 		a.msg.Mode, a.msg.Permits = lockstepv1.Mode(info.Mode), info.Permits
+		a.reenters = g.held
 		return nil
 	}
 	return &Error{

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"sync"
 	"testing"
 	"time"
@@ -27,4 +28,35 @@ func TestWaitIncludesTheTimeBehindEarlierCalls(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCallsBehindABacklog(t *testing.T) {
+	const backlog = 50
+	withBacklog := func(name string, test func(*testing.T, *client.Client)) {
+		t.Run(name, func(t *testing.T) {
+			withTimedHolder(t, func(t *testing.T, h timedHolder) {
+				acquire(t, h.grant.Session(), "/b")
+				h.delay(50*time.Millisecond, 50*time.Millisecond)
+				for range backlog {
+					go func() { _ = h.client.Do(t.Context(), "/b", nothing) }()
+				}
+				mono.Sleep(time.Millisecond)
+				test(t, h.client)
+			})
+		})
+	}
+	withBacklog("a limited wait ends on time", func(t *testing.T, c *client.Client) {
+		began := mono.Now()
+		require.ErrorIs(t, c.Do(t.Context(), "/b", nothing, client.WithWait(time.Second)), client.ErrTimeout)
+		assert.Less(t, mono.Since(began), 2*time.Second)
+	})
+	withBacklog("a lease keeps its place", func(t *testing.T, c *client.Client) {
+		queued, signal := context.WithCancel(t.Context())
+		defer signal()
+		_, err := c.AcquireLease(queued, client.LeaseRequest{Path: "/b", OnQueued: func(client.SessionID) { signal() }})
+		require.ErrorIs(t, err, context.Canceled)
+		waiters, err := c.ListWaiters(t.Context(), "/b").Collect()
+		require.NoError(t, err)
+		assert.Len(t, waiters, backlog)
+	})
 }

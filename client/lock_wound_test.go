@@ -49,7 +49,7 @@ func TestOlderOwnerGetsWhatAYoungerOneHolds(t *testing.T) {
 		assert.GreaterOrEqual(t, mono.Since(asked), work)
 		assert.ErrorIs(t, context.Cause(y.Context()), client.ReasonRevoked)
 		require.NoError(t, x.Release(t.Context()))
-		require.NoError(t, <-waits, "the younger one waits for the older one, and keeps its place")
+		require.ErrorIs(t, <-waits, client.ReasonRevoked, "the nested wait ends with its outer grant")
 	})
 }
 

@@ -161,8 +161,8 @@ func (o *lockOptions) rejectModeWithPermits() {
 const modeWithPermits = "both a mode and permits were given: a semaphore has no modes, so omit one of them"
 
 // WithHold limits how long a grant lasts. The service ends the grant after d, and the client treats it
-// as valid for slightly less. Client.Acquire and every Do also subtract a stop margin: a sixth of d, at
-// most the grace period. Reentering a grant does not extend the limit, but Grant.Extend does.
+// as lost a stop margin earlier: a sixth of d, at most the grace period. Reentering a grant does not
+// extend the limit, but Grant.Extend does.
 func WithHold(d time.Duration) LockOption {
 	return lockOnlyOption("WithHold", func(o *lockOptions) {
 		o.hold = d
@@ -174,7 +174,7 @@ func WithHold(d time.Duration) LockOption {
 
 // WithLockDelay sets the lock delay: how long the lock stays closed after its holder was lost, so that
 // the holder's outstanding writes can finish. It applies when the session expires, the hold ends or an
-// operator breaks the lock.
+// operator breaks the lock, and when work outlasts the stop margin of Client.Close or Session.End.
 func WithLockDelay(d time.Duration) LockOption {
 	return lockOnlyOption("WithLockDelay", func(o *lockOptions) { o.delay = d })
 }

@@ -47,6 +47,9 @@ type Session struct {
 	// stopBy is when the stop margin of an ending session has passed.
 	stopBy time.Time
 
+	// fullHolds is set by clienthooks.UseFullHolds.
+	fullHolds bool
+
 	lifetime lifetime
 	feed     feed
 	window   window

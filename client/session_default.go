@@ -51,11 +51,7 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 // Acquire and Do use the client's default session. The client opens it on first use, and replaces it after it has
 // expired. Acquire returns the same errors as [Lock.Acquire], but retries if the session expires during the wait.
 func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
-	g, err := acquireAtOwner(ctx, c, path, opts)
-	if err != nil {
-		return nil, err
-	}
-	return g.warnIfDropped(), nil
+	return acquireAtOwner(ctx, c, path, opts)
 }
 
 // acquireAtOwner acquires a lock in the default session of the cluster that owns its path.
@@ -66,13 +62,14 @@ func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOptio
 	if err != nil {
 		return nil, err
 	}
-	var grants []*Grant
 	q := routed{op: "acquire", path: path, wait: options.wait, stays: options.persistent}
-	err = route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) (err error) {
-		grants, err = cluster.acquireOwn(ctx, call, path, wait, opts)
-		return err
+	grants, err := call.run(ctx, func(ctx context.Context) (grants []*Grant, err error) {
+		err = route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) (err error) {
+			grants, err = cluster.acquireOwn(ctx, call, path, wait, opts)
+			return err
+		})
+		return grants, err
 	})
-	call.finish(grants)
 	if err != nil {
 		return nil, err
 	}

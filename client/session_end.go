@@ -59,9 +59,14 @@ func (s *Session) newEndRequest() *endRequest {
 	return f
 }
 
-// sendLocked issues the request and stops the heartbeats.
+// sendLocked issues the request and stops the heartbeats. If running work needs its lock delay, the
+// session expires instead, because the service applies no delay after a requested end.
 func (f *endRequest) sendLocked() {
-	f.issueLocked()
+	if s := f.session; s.cause == nil && s.hasGrantLocked(func(g *Grant) bool { return g.hasWork() && g.lock.options.delay > 0 }) {
+		f.notifyLocked(&Error{Op: f.op, Err: ErrOutcomeUnknown, Detail: "work with a lock delay is still running: the session ends by its TTL"})
+	} else {
+		f.issueLocked()
+	}
 	f.link.mu.Lock()
 	defer f.link.mu.Unlock()
 	f.session.quiet = true
@@ -74,11 +79,16 @@ func (s *Session) beginEndLocked() {
 	s.dropAcquiresLocked()
 }
 
-// hasWorkLocked reports whether work may be running under a grant. Ending an explicit session counts
-// as the application's release of its grants, except for those of Do.
-func (s *Session) hasWorkLocked() bool {
+// hasWork reports whether the end of the session must wait for the grant. Ending an explicit session
+// counts as the application's release of its grants, except for those of Do.
+func (g *Grant) hasWork() bool { return g.scoped || g.session.isDefault }
+
+func (s *Session) hasWorkLocked() bool { return s.hasGrantLocked((*Grant).hasWork) }
+
+// hasGrantLocked reports whether an unreleased grant matches.
+func (s *Session) hasGrantLocked(matches func(*Grant) bool) bool {
 	for _, h := range s.grants.byLock {
-		if slices.ContainsFunc(h.handles, func(g *Grant) bool { return g.scoped || s.isDefault }) {
+		if slices.ContainsFunc(h.handles, matches) {
 			return true
 		}
 	}
@@ -87,12 +97,7 @@ func (s *Session) hasWorkLocked() bool {
 
 // hasSignaledWorkLocked reports whether an unreleased grant has a context that tells its work to stop.
 func (s *Session) hasSignaledWorkLocked() bool {
-	for _, h := range s.grants.byLock {
-		if slices.ContainsFunc(h.handles, func(g *Grant) bool { return g.scoped || h.ctx != nil }) {
-			return true
-		}
-	}
-	return false
+	return s.hasGrantLocked(func(g *Grant) bool { return g.scoped || g.held.ctx != nil })
 }
 
 // awaitWorkLocked waits until the work has stopped, the stop margin has passed or the session is over.

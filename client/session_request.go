@@ -170,7 +170,7 @@ func (r *request) respondLocked(f *lockstepv1.NodeFrame) {
 	case f.GetQueued() != nil && r.asksForLock():
 		r.queued = true
 		if a, is := r.decider.(*acquire); is {
-			a.advanceTurnLocked(nil)
+			a.advanceTurnLocked(true /* queued */, nil)
 		}
 		r.session.window.acknowledge(r.sequence)
 	case f.GetRejection() != nil:

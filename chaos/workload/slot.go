@@ -115,6 +115,7 @@ func (s *slot) open(ctx context.Context, worker string, ttl time.Duration, grace
 		s.p.failed(op, history.OpOpenSession, err)
 		return nil
 	}
+	clienthooks.UseFullHolds(session) // a margin would hide errors in the validity of holds
 	s.opened(op, session)
 	return session
 }

@@ -8,10 +8,11 @@ type Credential struct {
 	Cluster string `json:"cluster,omitempty"`
 }
 
-// SessionHooks lets fault injection reach into a session.
+// SessionHooks lets fault injection and the CLI reach into a session.
 type SessionHooks interface {
 	Credential() Credential
 	Abandon()
+	UseFullHolds()
 }
 
 // SessionHandle is embedded in client.Session. Its only method is unexported, so it adds nothing
@@ -33,3 +34,7 @@ func CredentialOf(s Session) Credential { return s.sessionHooks().Credential() }
 
 // Abandon invalidates the session and stops its heartbeats without notifying the service.
 func Abandon(s Session) { s.sessionHooks().Abandon() }
+
+// UseFullHolds removes the stop margin from the holds of a new session. It is for callers that
+// stop their work before HeldUntil, and for tests of the exact bound.
+func UseFullHolds(s Session) { s.sessionHooks().UseFullHolds() }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -50,8 +51,9 @@ func (d *Demo) Run(ctx context.Context, started func()) error {
 	if err != nil {
 		return err
 	}
+	running, err := s.Lock(Root + "/running").TryAcquire(ctx)
+	defer runtime.KeepAlive(running) // the end of the session releases it
 	defer d.end(s)
-	_, err = s.Lock(Root + "/running").TryAcquire(ctx)
 	if errors.Is(err, client.ErrHeld) {
 		return fmt.Errorf("another demo seems to be running: stop it, or see `lockstep explain %s/running`: %w", Root, err)
 	} else if err != nil {

@@ -63,6 +63,7 @@ func (d *Demo) deadlock(ctx context.Context) error {
 				if err != nil {
 					return err
 				}
+				defer from.Release(ctx) //nolint:errcheck // the session ends next
 				arrive()
 				first.Wait()
 				work(ctx, time.Second)
@@ -96,8 +97,8 @@ func (d *Demo) crash(ctx context.Context) error {
 		d.end(s)
 		return err
 	}
-	token := g.Token()
 	c.Close()
+	token := g.Token()
 	err = d.as(ctx, persona("cron", "batch", 3, "sales-report"), func(next *client.Session) error {
 		return hold(ctx, next.Lock(path, jobLink()), 5*time.Second)
 	})

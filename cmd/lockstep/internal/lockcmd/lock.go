@@ -20,6 +20,7 @@ import (
 	"lockstep/cmd/lockstep/internal/guard"
 	"lockstep/cmd/lockstep/internal/jobsocket"
 	"lockstep/cmd/lockstep/internal/lockedjob"
+	"lockstep/internal/clienthooks"
 )
 
 const (
@@ -105,7 +106,7 @@ that a process runs under a lock, because a daemon that CMD starts keeps them fo
 not, or if that command lacks some of the locks, lockstep waits for those. Either way, the
 variables describe the locks that you named. lockstep refuses to use the lock of an outer command
 with --hold, --min-hold, --delay, --persistent or --kill-daemons, or if LOCKSTEP_PERMIT would be
-wrong.
+wrong. Only one inner command at a time can use the locks of an outer command.
 
 If TRACEPARENT names an OpenTelemetry span, nodes that export traces add the wait and the grant
 to that trace. CMD inherits the variable.
@@ -300,6 +301,7 @@ func runLocked(
 		if err != nil {
 			return err
 		}
+		clienthooks.UseFullHolds(session) // lockedjob has its own margin
 		j = &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
 		j.revoked, j.revoke = context.WithCancel(context.Background())
 		err = j.take(ctx, locks)
