@@ -29,6 +29,7 @@ func TestJobs(t *testing.T) {
 		{"only a failed command leaves a lock", onlyAFailedCommandLeavesALock},
 		{"reentrant describes the named locks", reentrantVariables},
 		{"reentrant ends with the lock that it uses", reentrantEnds},
+		{"reentrant commands are sequential", reentrantIsSequential},
 		{"skip speaks in a CI system", skipSpeaksInCI},
 		{"a permit gets its number", permitGetsItsNumber},
 		{"a number outlasts its broken permit", numberOutlastsItsPermit},
@@ -115,6 +116,25 @@ func reentrantVariables(t *testing.T, c *harness.Cluster) {
 	for _, flags := range []string{"--hold 1m", "--persistent", "--permits 1/3"} {
 		jobEnds(t, c, "lockstep lock /named/a -- lockstep lock /named/a --reentrant "+flags+" -- true", 64, "an outer command holds /named/a")
 	}
+}
+
+func reentrantIsSequential(t *testing.T, c *harness.Cluster) {
+	jobEnds(t, c, `
+mkfifo begun go
+cat >job <<'END'
+inner="lockstep lock /sequential --reentrant --"
+$inner sh -c 'echo >begun; read x <go' &
+read x <begun
+$inner true; sibling=$?
+lockstep lock /sequential-other -- $inner true; indirect=$?
+echo >go
+wait
+$inner sh -c "$inner $inner true && true"; nested=$?
+$inner lockstep convert S; borrowed=$?
+lockstep convert S
+echo "sibling $sibling, indirect $indirect, nested $nested, borrowed downgrade $borrowed, own downgrade $?"
+END
+lockstep lock /sequential -- sh job`, 0, "sibling 64, indirect 64, nested 0, borrowed downgrade 64, own downgrade 0")
 }
 
 // A daemon takes a lock of its own, and runs a job with --reentrant. The job lives on only if it uses no lock further out.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/guard"
 )
 
 // Variable is the environment variable with the path of the socket.
@@ -51,6 +52,11 @@ type Server struct {
 	ctx      context.Context
 	stop     context.CancelFunc
 	serving  sync.WaitGroup
+
+	// mu guards borrowers, and is held during a downgrade.
+	mu sync.Mutex
+	// borrowers are the processes that reentered the locks. Each is nested in the previous one.
+	borrowers []int
 }
 
 // Serve listens on a new socket. Answers wait for Admit. If no directory can hold the socket, Serve returns the error of the
@@ -161,7 +167,8 @@ func (s *Server) respond(ctx context.Context, conn net.Conn, line []byte) Respon
 	case <-ctx.Done():
 		return failed(errNotInCommand)
 	}
-	if !s.has(peer(conn, q.PID), q.Keep) {
+	q.PID = peer(conn, q.PID)
+	if !s.has(q.PID, q.Keep) {
 		return failed(errNotInCommand)
 	}
 	var err error
@@ -199,6 +206,9 @@ func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
 
 // above returns the locks that this process and the enclosing ones still hold.
 func (s *Server) above(ctx context.Context, q Request) Response {
+	if q.Keep && !s.lend(q.PID) {
+		return failed(errSecondChild)
+	}
 	own := Outer{Session: s.session}
 	for _, g := range s.grants {
 		if now := g.State(); !now.HeldUntil.IsZero() {
@@ -207,11 +217,36 @@ func (s *Server) above(ctx context.Context, q Request) Response {
 	}
 	now := s.held()
 	now.Above = []Outer{own}
-	// If nobody answers, this command runs under no other.
-	if outer, err := Call(ctx, Request{Do: Above, Keep: q.Keep && q.Outers > 0, Outers: q.Outers - 1}); err == nil {
+	outer, err := Call(ctx, Request{Do: Above, Keep: q.Keep && q.Outers > 0, Outers: q.Outers - 1})
+	if errors.Is(err, client.ReasonSecondChild) {
+		return failed(err)
+	}
+	if err == nil { // otherwise this command runs under no other
 		now.Above = append(now.Above, outer.Above...)
 	}
 	return now
+}
+
+var errSecondChild = &client.Error{
+	Op: "reenter", Err: client.ErrInvalid, Reason: client.ReasonSecondChild,
+	Detail: "another --reentrant command is using the outer command's locks: run them one at a time, or without the outer lock",
+}
+
+// lend records a borrower, unless it would run in parallel with another one.
+func (s *Server) lend(pid int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isLentLocked() && !guard.IsWithin(pid, s.borrowers[len(s.borrowers)-1]) {
+		return false
+	}
+	s.borrowers = slices.Compact(append(s.borrowers, pid))
+	return true
+}
+
+// isLentLocked drops the borrowers that have exited, and reports whether any remain.
+func (s *Server) isLentLocked() bool {
+	s.borrowers = slices.DeleteFunc(s.borrowers, func(pid int) bool { return !s.has(pid, false /* keep */) })
+	return len(s.borrowers) > 0
 }
 
 // validate checks the grants, and those further out if the command relies on them.
@@ -249,6 +284,13 @@ func (s *Server) convert(ctx context.Context, q Request) error {
 	mode, err := client.ParseMode(q.Mode)
 	if err != nil {
 		return err
+	}
+	if !mode.Covers(grant.State().Mode) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.isLentLocked() {
+			return fmt.Errorf("%w: %s is shared with a --reentrant command: downgrade it after that command", client.ErrInvalid, grant.Path())
+		}
 	}
 	var options []client.LockOption
 	if q.Wait != nil {

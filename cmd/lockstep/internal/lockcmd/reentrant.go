@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 
 	"lockstep/api/lockpath"
@@ -55,8 +56,16 @@ func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest
 	}
 	// This process may become a daemon, and must not outlive the locks on which it relies.
 	now, err = queryOuter(ctx, jobsocket.Request{Keep: true, Outers: outers})
+	if errors.Is(err, client.ReasonSecondChild) {
+		return nil, err
+	}
 	if err != nil || len(now.Above) <= outers {
 		return nil, nil //nolint:nilerr // it is a daemon already
+	}
+	for _, held := range borrowed {
+		if !slices.ContainsFunc(now.Above, func(o jobsocket.Outer) bool { return slices.Contains(o.Locks, held) }) {
+			return borrow(ctx, conn, locks, f) // it was converted or lost between the two queries
+		}
 	}
 	return borrowed, nil
 }
