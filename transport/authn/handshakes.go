@@ -36,8 +36,9 @@ const (
 	maxWaiting = maxHandshakes * int64(WeightQUIC)
 	// maxYielding is how many handshakes may start per pass through the scheduler's run queue.
 	maxYielding = 4
-	// minCPUWait is how long a handshake may wait for the CPU even if other limits used up its time.
-	minCPUWait = 100 * time.Millisecond
+	// maxCPUWait is how long a handshake waits for the CPU before it is rejected. In sustained overload
+	// every handshake waits this long, so it must leave most of the peer's timeout for the work.
+	maxCPUWait = 250 * time.Millisecond
 	// overloadThreshold is the number of handshakes at which address validation begins.
 	overloadThreshold = 16
 )

@@ -344,8 +344,9 @@ func TestHandshakeIsRejectedWhileTheRunQueueIsStuck(t *testing.T) {
 		for range maxYielding {
 			h.yielding <- struct{}{}
 		}
-		rejected := begin()
+		rejected, began := begin(), h.clock.Now()
 		require.ErrorIs(t, rejected.Proceed(nil), errManyHandshakes)
+		require.Less(t, h.clock.Since(began), 300*time.Millisecond, "the client must be told before it dials another node")
 		rejected.End()
 		require.False(t, h.unfinished.has(rejected.host, h.clock.Now()), "the host must not become a suspect")
 		<-h.yielding

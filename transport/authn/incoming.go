@@ -69,7 +69,6 @@ func (auth *Authenticator) Overloaded() bool {
 
 // Proceed returns nil when the handshake may continue. It waits for about three seconds at most, and no longer than until giveUp is closed.
 func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
-	deadline := a.all.clock.Now().Add(2 * minHandshakeWait)
 	if err := a.awaitCapacity(giveUp); err != nil {
 		return err
 	}
@@ -85,17 +84,15 @@ func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
 	if err != nil {
 		return err
 	}
-	return a.awaitCPU(deadline, giveUp)
+	return a.awaitCPU(giveUp)
 }
 
 // awaitCPU gives new handshakes a lower priority than work in progress. Otherwise a burst shares the
 // CPU evenly: all handshakes time out half finished, and connected clients suspect the node and dial,
 // too. No slot is held during I/O, so a slow peer cannot delay others.
-//
-// After the deadline, the peer would probably time out before the handshake completes.
-func (a *Incoming) awaitCPU(deadline time.Time, giveUp <-chan struct{}) error {
+func (a *Incoming) awaitCPU(giveUp <-chan struct{}) error {
 	h := a.all
-	if !h.acquireYieldSlot(deadline, giveUp) {
+	if !h.acquireYieldSlot(giveUp) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		a.withdrawn = true // the peer is not to blame
@@ -107,13 +104,13 @@ func (a *Incoming) awaitCPU(deadline time.Time, giveUp <-chan struct{}) error {
 }
 
 // acquireYieldSlot reports whether a slot became free in time. The caller must not hold mu.
-func (h *handshakes) acquireYieldSlot(deadline time.Time, giveUp <-chan struct{}) bool {
+func (h *handshakes) acquireYieldSlot(giveUp <-chan struct{}) bool {
 	select {
 	case h.yielding <- struct{}{}:
 		return true
 	default:
 	}
-	timer := h.clock.NewTimer(max(h.clock.Until(deadline), minCPUWait))
+	timer := h.clock.NewTimer(maxCPUWait)
 	defer timer.Stop()
 	select {
 	case h.yielding <- struct{}{}:
