@@ -193,8 +193,11 @@ func (c *Cluster) withTimeout(ctx context.Context, d time.Duration) (context.Con
 }
 
 // pause waits after attempt n, before the next one. It returns false if ctx ended.
-func (c *Cluster) pause(ctx context.Context, n int) bool {
-	timer := c.mono().NewTimer(c.backoffFor(n))
+func (c *Cluster) pause(ctx context.Context, n int) bool { return c.sleep(ctx, c.backoffFor(n)) }
+
+// sleep waits for d. It returns false if ctx ended.
+func (c *Cluster) sleep(ctx context.Context, d time.Duration) bool {
+	timer := c.mono().NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():
@@ -206,6 +209,12 @@ func (c *Cluster) pause(ctx context.Context, n int) bool {
 
 func (c *Cluster) backoffFor(n int) time.Duration {
 	return pause(n, c.cfg.BackoffMin, c.cfg.BackoffMax, c.rng.draw)
+}
+
+// busyBackoff returns the additional pause after the n-th failed dial round in which a node reported
+// overload. Timeouts do not count: they may be a partition, from which recovery must be fast.
+func (c *Cluster) busyBackoff(n int) time.Duration {
+	return pause(n, c.cfg.BackoffMax/4, 8*c.cfg.BackoffMax, c.rng.draw)
 }
 
 // noteLeader stores the address of the leader that a node has named.

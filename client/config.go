@@ -67,7 +67,8 @@ type Config struct {
 	// LongWait is the time after which a request for a lock logs who holds it. Unless it is positive, none does.
 	LongWait time.Duration
 	// BackoffMin and BackoffMax bound the pauses between attempts. The n-th pause is drawn
-	// uniformly from 0 to BackoffMin * 2^n, capped at BackoffMax.
+	// uniformly from 0 to BackoffMin * 2^n, capped at BackoffMax. While overloaded nodes reject new
+	// connections, dials add a second pause, whose limit doubles from BackoffMax/4 to 8*BackoffMax.
 	BackoffMin time.Duration
 	BackoffMax time.Duration
 }

@@ -119,7 +119,7 @@ func (c *channel) readWelcome() (*lockstepv1.Welcome, error) {
 // openConn dials a node and returns when its Welcome has arrived. Time spent in the dial queue
 // does not count toward the dial timeout.
 func (l *link) openConn(ctx context.Context, address string) (*conn, error) {
-	return l.cluster.deps.dials.do(ctx, address, func() (*conn, error) {
+	return l.cluster.deps.dials.do(ctx, l.cluster.mono(), address, func() (*conn, error) {
 		return l.dial(ctx, address, false /* ignoreEpoch */)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -111,5 +112,40 @@ func TestLocksWaitersAndWatchesShareOneConnection(t *testing.T) {
 		require.Len(t, waiters, 2*paths)
 		require.Equal(t, paths, c.Node("n1").Stats().Watches.Watches)
 		require.Equal(t, 1, c.Net().Connections(host, "n1"))
+	})
+}
+
+// failingDials counts dials, and fails them as busy or unreachable.
+type failingDials struct {
+	transport.Network
+	busy  atomic.Bool
+	dials atomic.Int64
+}
+
+func (n *failingDials) Dial(context.Context, string) (transport.Conn, error) {
+	n.dials.Add(1)
+	if n.busy.Load() {
+		return nil, transport.ErrBusy
+	}
+	return nil, transport.ErrUnreachable
+}
+
+func TestDialRateFallsOnlyWhileNodesAreBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, network := start(t, nodestest.Config{Nodes: 1}), new(failingDials)
+		cfg := client.DefaultConfig(c.Addresses()...)
+		cfg.InBackground = true
+		cl, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
+		require.NoError(t, err)
+		defer cl.Close()
+		dialsPerMinute := func(busy bool) int {
+			network.busy.Store(busy)
+			mono.Sleep(20 * time.Second)
+			network.dials.Store(0)
+			mono.Sleep(time.Minute)
+			return int(network.dials.Load())
+		}
+		assert.Less(t, dialsPerMinute(true), 15)
+		assert.GreaterOrEqual(t, dialsPerMinute(false), int(time.Minute/cfg.BackoffMax))
 	})
 }

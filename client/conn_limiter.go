@@ -3,14 +3,24 @@ package client
 import (
 	"context"
 	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
 )
 
-// maxConcurrentDials is how many dials to one address a dialLimiter allows at a time.
-const maxConcurrentDials = 32
+const (
+	// initialDials and maxConcurrentDials are the first and the highest limit on concurrent dials to one address.
+	initialDials, maxConcurrentDials = 4, 32
+	// slowDial is the duration from which a successful dial suggests a shortage of CPU.
+	slowDial = time.Second
+)
 
 // dialLimiter queues the dials of the clients in one process. Without it, thousands of handshakes
 // share the CPU and all time out together. Each address has its own queue, so that an unreachable
 // node does not delay dials to the others. A nil dialLimiter sets no limit.
+//
+// The limit adapts like TCP's congestion window: a window of fast dials doubles it, a window of slow
+// ones adds one, and a failure halves it. One dial can always run, and notices a recovery.
 type dialLimiter struct {
 	mu     sync.Mutex
 	queues map[string]*dialQueue
@@ -18,12 +28,18 @@ type dialLimiter struct {
 
 type dialQueue struct {
 	slots chan struct{}
-	// users counts the running and waiting dials. It is guarded by dialLimiter.mu.
+
+	// Guarded by dialLimiter.mu.
+
+	// users counts the running and waiting dials.
 	users int
+	// window is the current limit. reserved counts the slots that are kept filled to enforce it.
+	window   float64
+	reserved int
 }
 
 // do calls dial when a slot is free, unless ctx ends first.
-func (d *dialLimiter) do(ctx context.Context, address string, dial func() (*conn, error)) (*conn, error) {
+func (d *dialLimiter) do(ctx context.Context, clock clockwork.Clock, address string, dial func() (*conn, error)) (*conn, error) {
 	if d == nil {
 		return dial()
 	}
@@ -31,11 +47,39 @@ func (d *dialLimiter) do(ctx context.Context, address string, dial func() (*conn
 	defer d.leave(address, q)
 	select {
 	case q.slots <- struct{}{}:
-		defer func() { <-q.slots }()
-		return dial()
+		began := clock.Now()
+		c, err := dial()
+		d.finish(ctx, q, clock.Since(began), err)
+		return c, err
 	case <-ctx.Done():
 		return nil, &silentError{address, context.Cause(ctx)}
 	}
+}
+
+// finish adapts the window to the result of a dial, and frees as many slots as the window allows.
+func (d *dialLimiter) finish(ctx context.Context, q *dialQueue, took time.Duration, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case err == nil && took < slowDial:
+		q.window = min(q.window+1, maxConcurrentDials)
+	case err == nil:
+		q.window = min(q.window+1/q.window, maxConcurrentDials)
+	case ctx.Err() == nil: // a canceled dial is no sign of overload
+		q.window = max(q.window/2, 1)
+	}
+	q.reserved++ // this dial's slot
+	for ; q.reserved > maxConcurrentDials-int(q.window); q.reserved-- {
+		<-q.slots
+	}
+}
+
+func newDialQueue() *dialQueue {
+	q := &dialQueue{slots: make(chan struct{}, maxConcurrentDials), window: initialDials, reserved: maxConcurrentDials - initialDials}
+	for range q.reserved {
+		q.slots <- struct{}{}
+	}
+	return q
 }
 
 func (d *dialLimiter) join(address string) *dialQueue {
@@ -45,7 +89,7 @@ func (d *dialLimiter) join(address string) *dialQueue {
 		d.queues = map[string]*dialQueue{}
 	}
 	if d.queues[address] == nil {
-		d.queues[address] = &dialQueue{slots: make(chan struct{}, maxConcurrentDials)}
+		d.queues[address] = newDialQueue()
 	}
 	d.queues[address].users++
 	return d.queues[address]

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -83,13 +84,18 @@ func (l *link) start() {
 // run maintains a connection until the client is closed.
 func (l *link) run() {
 	defer l.stopRetries()
+	busyRounds := 0
 	for tries := 0; l.ctx.Err() == nil; {
 		c, err := l.connect(l.ctx, "")
 		switch {
 		case err != nil:
 			l.unreachable(err)
+			if errors.Is(err, transport.ErrBusy) {
+				l.cluster.sleep(l.ctx, l.cluster.busyBackoff(busyRounds))
+				busyRounds++
+			}
 		case l.serve(c):
-			tries = 0 // a connection that failed right after the Welcome does not count
+			tries, busyRounds = 0, 0 // a connection that failed right after the Welcome does not count
 		}
 		if !l.cluster.pause(l.ctx, tries) {
 			return
