@@ -118,6 +118,20 @@ func TestOuterGrantMustBeValid(t *testing.T) {
 	})
 }
 
+func TestLossFailsAWaitingChild(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		outer := c.Hold("lock /a")
+		c.Hold("lock /b")
+		child := c.Start("lock /b within=%s", outer)
+		s.awaitWaiters("/b", 1)
+		s.revoke("/a", outer)
+		child.Expect("error LockLost")
+		s.awaitWaiters("/b", 0)
+		s.requireStaysHeld("/a")
+	})
+}
+
 func TestLostChildKeepsItsSlot(t *testing.T) {
 	run(t, func(s *scenario) {
 		c := s.open("")
