@@ -64,7 +64,16 @@ func (w *world) each(paths []string, do func(path string) (any, error)) {
 }
 
 func (w *world) hold(paths ...string) {
-	w.each(paths, func(path string) (any, error) { return w.holder.Lock(path).Acquire(w.t.Context()) })
+	w.each(paths, func(path string) (any, error) { return w.acquire(path) })
+}
+
+// acquire returns a grant that is released as soon as it is revoked.
+func (w *world) acquire(path string, opts ...client.LockOption) (*client.Grant, error) {
+	g, err := w.holder.Lock(path, opts...).Acquire(w.t.Context())
+	if err == nil {
+		context.AfterFunc(g.Context(), func() { _ = g.Release(w.t.Context()) })
+	}
+	return g, err
 }
 
 func (w *world) set(paths ...string) {
@@ -140,7 +149,7 @@ func TestReleaseLeavesNewerGrants(t *testing.T) {
 
 func TestReleaseFollowsAConversion(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		g, err := w.holder.Lock("/a", client.WithMode(client.ModeShared)).Acquire(t.Context())
+		g, err := w.acquire("/a", client.WithMode(client.ModeShared))
 		require.NoError(t, err)
 		err = w.Release(t.Context(), revokeAfter(1, func() { assert.NoError(t, g.Upgrade(t.Context())) }))
 		w.ends(t.Context(), err, cli.ExitOK, ": 1 ended\n")
