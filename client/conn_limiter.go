@@ -85,9 +85,6 @@ func newDialQueue() *dialQueue {
 func (d *dialLimiter) join(address string) *dialQueue {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.queues == nil {
-		d.queues = map[string]*dialQueue{}
-	}
 	if d.queues[address] == nil {
 		d.queues[address] = newDialQueue()
 	}

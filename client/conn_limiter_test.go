@@ -13,7 +13,7 @@ import (
 
 func TestDialsAreQueuedPerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var limiter dialLimiter
+		limiter := dialLimiter{queues: map[string]*dialQueue{}}
 		var started atomic.Int32
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -46,7 +46,7 @@ func TestDialsAreQueuedPerAddress(t *testing.T) {
 func TestDialLimitAdaptsToTheCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = 3 * time.Second
-		var limiter dialLimiter
+		limiter := dialLimiter{queues: map[string]*dialQueue{}}
 		var running, connected, cost atomic.Int64
 		clock := clockwork.NewRealClock()
 		cost.Store(int64(500 * time.Millisecond))

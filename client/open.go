@@ -28,7 +28,7 @@ import (
 )
 
 // processDials is process-wide, like the CPU time that it protects.
-var processDials dialLimiter
+var processDials = dialLimiter{queues: map[string]*dialQueue{}}
 
 // Open connects to a cluster over TCP or QUIC, with mutual TLS. It fails if no node answers before ctx or the request
 // timeout ends, which is 10 s by default.

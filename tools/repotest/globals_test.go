@@ -67,13 +67,17 @@ func statefulVariables(t *testing.T, file string, source any) (names []string) {
 
 var blankOrError = regexp.MustCompile(`^(_$|[eE]rr[A-Z])`)
 
-// stateless reports whether the initial value of a variable is a lookup table, or one of the two exceptions.
+// stateless reports whether the initial value of a variable is a lookup table, or one of three
+// exceptions that concern the whole process.
 func stateless(folder string, value ast.Expr) bool {
 	switch value := value.(type) {
 	case *ast.CompositeLit:
 		switch value.Type.(type) {
 		case *ast.ArrayType, *ast.MapType:
 			return len(value.Elts) > 0
+		}
+		if folder == "client" {
+			return types.ExprString(value.Type) == "dialLimiter" // handshakes compete for the process's CPU time
 		}
 		return folder == "transport/tcp" && types.ExprString(value.Type) == "sync.Pool" // byte buffers
 	case *ast.CallExpr:
