@@ -56,16 +56,16 @@ class SessionClaim(Claim):
 
     async def acquire(self) -> None:
         self._push()
+        enclosing = self._enclosing()
+        if loss := next(filter(None, map(Claim.loss, enclosing)), None):
+            raise loss
         if self._reenter():
             return
         self.check_breaker()
         self._check_event_loop()
-        enclosing = self._enclosing()
         for claim in enclosing:
             claim.nested_waiters.add(self)
         try:
-            if loss := next(filter(None, map(Claim.loss, enclosing)), None):
-                raise loss
             # A request needs a new place in the queue if its session or its grant ends too early.
             while not self.stopped and not await self._attempt():
                 self.target.link.progress_at = now()
@@ -122,8 +122,6 @@ class SessionClaim(Claim):
             elif claim.transferable and not claim._child_is_explicit and held.overlaps(terms) and not (held.shared and terms.shared):
                 raise _self_wait(held, "no `with` statement entered that lock, so pass it as within=, or wait with detached=True")
             elif set(held.paths) & set(terms.paths):
-                if loss := claim.loss():
-                    raise loss
                 if not held.covers(terms):
                     raise _self_wait(held, "that grant does not cover this request, so release it first")
                 if not terms.reentrant and not held.shared:

@@ -94,10 +94,16 @@ class Block:
 
 def _is_interruption(error: BaseException) -> bool:
     """Finds a LockLost or any kind of cancellation, even if it was wrapped or grouped."""
-    if isinstance(error, LockLost) or not isinstance(error, Exception):
-        return True
-    members = error.exceptions if sys.version_info >= (3, 11) and isinstance(error, ExceptionGroup) else ()
-    return any(_is_interruption(inner) for inner in (error.__context__, *members) if inner is not None)
+    pending = [error]
+    seen: set[int] = set()  # a re-raised member of a group has that group as its context
+    while pending:
+        error = pending.pop()
+        if isinstance(error, LockLost) or not isinstance(error, Exception):
+            return True
+        seen.add(id(error))
+        members = error.exceptions if sys.version_info >= (3, 11) and isinstance(error, ExceptionGroup) else ()
+        pending += [inner for inner in (error.__context__, *members) if inner is not None and id(inner) not in seen]
+    return False
 
 
 def opener(frame: FrameType) -> object:

@@ -184,7 +184,8 @@ class Claim(Call[None]):
             return
         if self.core.inherited():
             return  # the parent has lost nothing, so its callbacks must not run
-        self.holding.must_stop = self.holding.must_stop or (why, reason)  # for reentrant claims
+        if reason != "canceled":  # that ends only one block
+            self.holding.must_stop = self.holding.must_stop or (why, reason)  # for reentrant claims
         self.lost.set()
         if self.core.loop.stopped:
             self._report_loss()

@@ -148,6 +148,8 @@ class Adoption(Claim):
         async def ask(link: Link) -> None:
             try:
                 outcomes[link] = await self._extend("Adopt", link, lambda: searching and not link.removed)
+                if self.stopped and not self.granted:  # no other process can adopt it now
+                    await _release(self.core, link, self._credentials)
             except Error as error:
                 while searching and error.reason == "lease_unknown" and await link.is_federated() and not await router.fetch(link):
                     await sleep(_TICK)  # its table may have further clusters

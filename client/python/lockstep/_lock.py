@@ -172,7 +172,7 @@ class Lock:
             with suppress(ValueError):
                 blocks.remove(block)
         claim = block.grant._claim
-        if error is not None and claim.holding.users == 1 and not claim.loss() and block.is_unwound_by_loss(error):
+        if error is not None and not claim.loss() and block.is_unwound_by_loss(error):
             claim.interrupt("the loss of another lock has interrupted its block", "canceled")
         if error is not None and claim.loss():
             return False

@@ -37,6 +37,9 @@ class Cluster:
             stack.callback(client.close)
             end = time.monotonic() + _START_WITHIN
             while self._command("locks", "--timeout=1s").returncode:
+                if b"in use by another process" in (folder / "log").read_bytes():  # a concurrent test chose the same free port
+                    stack.close()
+                    return self.__enter__()
                 if node.poll() is not None or time.monotonic() > end:
                     raise Unavailable(f"lockstepd has not started: {(folder / 'log').read_text()}")
                 time.sleep(0.05)

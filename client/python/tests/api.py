@@ -488,6 +488,20 @@ threading.Event().wait()
         with ExitStack() as stack, mock.patch.object(Link, "attempt", fail_once), client.adopt(secret) as grant:
             grant.check()
 
+    async def test_canceled_adoption_releases(self) -> None:
+        secret, attempt = client.acquire_lease(self.path, ttl=600).secret, Link.attempt
+        adoption = asyncio.create_task(client.adopt(secret).acquire_async())
+
+        async def cancel_in_flight(link: Link, method: str, *args: Any) -> Any:
+            if method.endswith("/Adopt"):
+                adoption.get_loop().call_soon_threadsafe(adoption.cancel)
+                eventually(adoption.done)
+            return await attempt(link, method, *args)
+
+        with mock.patch.object(Link, "attempt", cancel_in_flight):
+            await asyncio.wait([adoption])
+        lock(self.path, wait=30).acquire().release()
+
     async def test_reads_do_not_starve_other_requests(self) -> None:
         resume = threading.Event()
         async with lock(self.path, hold=600) as grant:
@@ -539,6 +553,14 @@ with lockstep.testing.Cluster() as cluster:
     assert grant.lost.is_set()
 assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data)
 """)
+
+    def test_fixture_restarts_after_a_port_conflict(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            fake = Path(directory, "lockstepd")
+            fake.write_text('#!/bin/sh\nrm "$0"; echo "in use by another process"; exec sleep 60')
+            fake.chmod(0o755)
+            with mock.patch.dict(os.environ, PATH=f"{directory}:{os.environ['PATH']}"):
+                self.program("import lockstep.testing\nwith lockstep.testing.Cluster(), lockstep.lock(path): pass")
 
     def test_stuck_background(self) -> None:
         with lockstep.Client(ttl=3) as own:
@@ -622,6 +644,32 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
                     raise OSError from loss
             raise KeyError
         self.assertEqual((free(self.path + "-outer"), free(self.path + "-unrelated")), (False, True))
+
+    def test_reentrant_block_that_a_loss_unwinds_keeps_its_margin(self) -> None:
+        shared = lockstep.Client(ttl=600).lock(self.path, reentrant=True)
+        with shared:
+            with self.assertRaises(LockLost), shared, lock(self.path + "-lost") as lost:
+                command("release", lost.path, "--force", "--now")
+            self.assertRaisesRegex(lockstep.Rejected, "already has a nested call", shared.acquire)
+        self.assertFalse(free(self.path))
+
+    def test_unwrapped_exception_group_releases(self) -> None:
+        if sys.version_info >= (3, 11):
+            with self.assertRaises(KeyError), lock(self.path):
+                with self.assertRaises(LockLost), lock(self.path + "-lost") as lost:
+                    command("release", lost.path, "--force", "--now")
+                try:
+                    raise ExceptionGroup("", [KeyError()])
+                except ExceptionGroup as group:
+                    raise group.exceptions[0] from None  # its context is the group that contains it
+            self.assertTrue(free(self.path))
+
+    def test_reentry_below_a_lost_grant(self) -> None:
+        own = lockstep.Client(ttl=600)
+        with self.assertRaises(LockLost), own.lock(self.path) as outer, own.lock(self.path + "-inner") as inner:
+            command("release", self.path, "--force", "--now")
+            outer.lost.wait()
+            self.assertRaises(LockLost, own.lock(inner.path, reentrant=True).acquire)
 
     def test_loss_ends_a_deeply_nested_wait(self) -> None:
         busy = self.path + "-busy"
