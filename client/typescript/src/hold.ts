@@ -77,7 +77,7 @@ export class Hold implements Holder {
     this.channel.holders.delete(this.id);
     this.#stop();
     const outcome = await this.channel.call("release", this.id).catch(() => "done");
-    if (outcome === "late" && !this.#loss) this.channel.warn(`${this.paths[0]} stays taken until a node responds or its TTL expires`);
+    if (outcome === "late" && !this.#loss) this.channel.warn(`${this.paths[0]} remains held until a node responds or its TTL expires`);
     if (outcome !== "broken" || this.#loss) return;
     const loss = this.error("it was released by force", "broken");
     user.lose(loss);

@@ -153,7 +153,9 @@ function holdToReenter(holds: Hold[], terms: Terms): Hold | undefined {
   if (!covered) throw selfWait(same, "that grant does not cover this request, so release it first");
   // A nested shared lock always re-enters, because it must not queue behind a waiting writer.
   if (!terms.reentrant && same.granted.mode.mode !== "MODE_SHARED") throw selfWait(same, "pass reentrant: true to share that grant");
-  if ((terms.minMarginMs ?? 0) > same.granted.marginMs) throw selfWait(same, "that grant has a shorter marginMs");
+  if ((terms.minMarginMs ?? 0) > same.granted.marginMs) {
+    throw new RejectedError(`${terms.paths[0]}: the outer grant has a shorter marginMs: set the margin there`, "invalid");
+  }
   return same;
 }
 

@@ -166,7 +166,7 @@ test("a reentrant block that a loss unwinds keeps its slot for the margin", asyn
 
 test("a reentrant call never gets a shorter margin than it asks for", async () => {
   await using within = await lock("/node/margin", { marginMs: 100 });
-  await assert.rejects(lock(within.path, { within, reentrant: true, marginMs: 10_000 }, () => {}), /shorter marginMs/);
+  await assert.rejects(tryLock(within.path, { within, reentrant: true, marginMs: 10_000 }, () => {}), { reason: "invalid" });
 });
 
 test("tries for one path do not wait for each other", async () => {
