@@ -204,6 +204,13 @@ func TestGuardedTransactions(t *testing.T) {
 	assert.Equal(t, 3, writers)
 }
 
+func TestPanicRollsBackTheTransaction(t *testing.T) {
+	fences := fence.SQL{}
+	db := openSQLite(t, fences)
+	require.Panics(t, func() { _ = fences.Do(t.Context(), db, "r", 2, 1, func(*sql.Tx) error { panic("bug") }) })
+	assert.Zero(t, db.Stats().InUse)
+}
+
 // TestConcurrentGuards lets several guards with separate connections write to one resource. The
 // history in the table must be possible with a single guard: no write follows one whose floor is
 // its token or higher.

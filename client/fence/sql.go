@@ -160,16 +160,12 @@ func (s SQL) retry(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) erro
 }
 
 // transact runs do in one transaction.
-func transact(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) (err error) {
+func transact(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("fence: begin: %w", err)
 	}
-	defer func() {
-		if err != nil {
-			_ = tx.Rollback() // err says why; a failed rollback leaves nothing behind either
-		}
-	}()
+	defer func() { _ = tx.Rollback() }() // also after a panic; a no-op after Commit
 	if err := do(tx); err != nil {
 		return err
 	}
