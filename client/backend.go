@@ -80,6 +80,11 @@ func (b internalAPI) Acquire(ctx context.Context, path string, opts ...LockOptio
 	return acquireAtOwner(ctx, b.target, path, opts)
 }
 
+// WaitOf returns the wait limit of a grant's lock as a request option.
+func (internalAPI) WaitOf(g *Grant) LockOption {
+	return func(o *lockOptions) { o.wait = g.lock.options.wait }
+}
+
 // EndOnJeopardy makes a grant of an explicit session treat jeopardy as a loss, as the default session does.
 // The grant also gets a context, so that Close waits for it.
 func (internalAPI) EndOnJeopardy(g *Grant) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // RW is a read-write lock. It is safe for concurrent use: each call has a different owner.
@@ -39,14 +40,15 @@ func (rw *RW) do(ctx context.Context, m client.Mode, fn Func) error {
 
 // Update runs read as a reader. If read returns true, Update runs write as the only holder. Nobody
 // writes between the two: if another writer had to go first, Update runs read again, as the only
-// holder, before write. read must therefore have no side effects.
+// holder, before write. read must therefore have no side effects. [client.WithWait] limits each wait
+// separately.
 func (rw *RW) Update(ctx context.Context, read func(ctx context.Context, g *client.Grant) (bool, error), write Func) error {
 	err := rw.Read(ctx, func(held context.Context, g *client.Grant) error {
 		if needed, err := read(held, g); err != nil || !needed {
 			return err
 		}
 		// The reader's context ends with its validity as a reader, so the upgrade must not use it.
-		if err := g.Upgrade(ctx); err != nil {
+		if err := g.Upgrade(ctx, backend.Of(g.Session().Cluster()).WaitOf(g)); err != nil {
 			return err
 		}
 		return write(held, g)

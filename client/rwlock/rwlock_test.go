@@ -82,6 +82,18 @@ func TestUpdateWritesWhatItHasSeen(t *testing.T) {
 	})
 }
 
+func TestWaitLimitAppliesToTheUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := clienttest.Start(t, nodestest.Config{}).Session(t)
+		_, err := s.Acquire(t.Context(), "/a", client.WithMode(client.ModeShared), client.WithHold(time.Minute))
+		require.NoError(t, err)
+		err = rwlock.New(s, "/a", client.WithWait(time.Second)).Update(t.Context(),
+			func(context.Context, *client.Grant) (bool, error) { return true, nil },
+			func(context.Context, *client.Grant) error { return nil })
+		require.ErrorIs(t, err, client.ErrTimeout)
+	})
+}
+
 func TestErrorsOfTheFunctionsComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
