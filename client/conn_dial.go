@@ -255,12 +255,16 @@ func (l *link) search(n *conn, g searchGoal) {
 
 // dialResult is the result of one dial of a round.
 type dialResult struct {
-	conn *conn
-	err  error
+	address string
+	conn    *conn
+	err     error
 }
 
 // connect dials the candidates one after the other: the next dial starts when one has failed, or after hedgeDelay. It
 // returns the first connection that receives a Welcome. If that names another node as the leader, the link moves there later.
+//
+// A dial can wait for minutes in the queue of a dead node. Until every candidate has failed once,
+// connect therefore retries the failed ones.
 func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 	if l.nearest {
 		return l.connectNearest(ctx, avoid, "" /* current */)
@@ -272,14 +276,22 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 	hedge := l.cluster.mono().NewTicker(hedgeDelay)
 	defer hedge.Stop()
 	var errs []error
-	for running := 0; len(addresses)+running > 0; {
+	var failed []string
+	undecided, retriedAt := slices.Clone(addresses), l.cluster.mono().Now()
+	running := 0
+	defer func() { go closeLate(results, running) }()
+	for len(undecided) > 0 {
+		if l.cluster.mono().Since(retriedAt) >= 2*l.cluster.cfg.DialTimeout {
+			addresses, failed = slices.Concat(addresses, failed), nil
+			retriedAt = l.cluster.mono().Now()
+		}
 		if len(addresses) > 0 {
 			address := addresses[0]
 			addresses = addresses[1:]
 			running++
 			go func() {
 				c, err := l.openConn(ctx, address)
-				results <- dialResult{c, err}
+				results <- dialResult{address, c, err}
 			}()
 		}
 		select {
@@ -287,10 +299,13 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 		case r := <-results:
 			running--
 			if r.err == nil {
-				go closeLate(results, running)
 				return r.conn, nil
 			}
-			errs = append(errs, r.err)
+			failed = append(failed, r.address)
+			if i := slices.Index(undecided, r.address); i >= 0 {
+				undecided = slices.Delete(undecided, i, i+1)
+				errs = append(errs, r.err)
+			}
 		}
 	}
 	return nil, &roundError{errs: errs}

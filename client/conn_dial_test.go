@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -147,5 +148,40 @@ func TestDialRateFallsOnlyWhileNodesAreBusy(t *testing.T) {
 		}
 		assert.Less(t, dialsPerMinute(true), 15)
 		assert.GreaterOrEqual(t, dialsPerMinute(false), int(time.Minute/cfg.BackoffMax))
+	})
+}
+
+// downUntil is a network whose dials fail until a given time.
+type downUntil struct {
+	transport.Network
+	recovery time.Time
+}
+
+func (n downUntil) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	if mono.Now().Before(n.recovery) {
+		return nil, transport.ErrUnreachable
+	}
+	return n.Network.Dial(ctx, address)
+}
+
+func TestDialQueueOfDeadNodeDoesNotBlockRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{Nodes: 1})
+		network, _ := c.Client("operator")
+		cfg := client.DefaultConfig(c.Address("n1"), "dead:1")
+		cfg.InBackground = true
+		restarting := downUntil{network, mono.Now().Add(time.Second)}
+		deps := client.WithDialQueue(client.Deps{Network: slowNode{restarting, "dead", time.Hour}, Clocks: c.Clocks()})
+		var calls sync.WaitGroup
+		for seed := range uint64(20) {
+			deps.Rand = rand.New(rand.NewPCG(1, seed))
+			cl, err := client.New(t.Context(), cfg, deps)
+			require.NoError(t, err)
+			calls.Go(func() {
+				defer cl.Close()
+				assert.NoError(t, errOf(cl.Value(t.Context(), "/a")))
+			})
+		}
+		calls.Wait()
 	})
 }

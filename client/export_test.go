@@ -19,3 +19,9 @@ func (f Fake) Connect(t *testing.T, host string) *Client { return f.service.conn
 func (f Fake) Intercept(drop func(*lockstepv1.ClientFrame) bool) {
 	f.service.with(func() { f.service.intercept = drop })
 }
+
+// WithDialQueue returns dependencies whose clients share a dial queue, like those of Open.
+func WithDialQueue(deps Deps) Deps {
+	deps.dials = &dialLimiter{queues: map[string]*dialQueue{}}
+	return deps
+}
