@@ -526,7 +526,7 @@ threading.Event().wait()
             return response
 
         host, _, port = client.config.endpoints[0].rpartition(":")
-        with lockstep.Client(endpoints=[f"{host}:{port}", f"{host}:0{port}"], only_endpoints=True) as own:
+        with lockstep.Client(endpoints=[f"{host}:{port}", f"[{host}]:{port}"], only_endpoints=True) as own:
             home, stale = own._running().router.home, {"path": self.path, "consistency": {"staleNs": -1}}
             with mock.patch.object(Connection, "post", fail_at_first_node):
                 asyncio.run(own._read(self.path, lambda link, _, wanted: link.call("LockService/GetLock", stale, wanted)))
