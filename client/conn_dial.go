@@ -179,7 +179,10 @@ func (l *link) reach(n *conn, g searchGoal) *conn {
 	var err error
 	switch {
 	case g.leader != "":
-		better, err = l.openConn(l.ctx, g.leader)
+		// A dead leader's dial queue advances slowly, and this search blocks all others.
+		ctx, cancel := l.cluster.withTimeout(l.ctx, 2*l.cluster.cfg.DialTimeout)
+		defer cancel()
+		better, err = l.openConn(ctx, g.leader)
 	case g.nearer:
 		better, err = l.connectNearest(l.ctx, "" /* avoid */, n.node())
 	default:
