@@ -71,7 +71,7 @@ func reportedValidities(t *testing.T, processes []*harness.Process) *harness.Val
 			v := harness.Validity{Path: "/counter", Client: strconv.Itoa(i)}
 			var begin, end int64
 			if _, err := fmt.Sscanf(line, "held %d %d %d %d", &v.Token, &v.Floor, &begin, &end); err != nil {
-				require.Regexp(t, "^ready$|until a node responds|--trace-warnings", line, p.Output())
+				require.Regexp(t, "^ready$|until a node responds|still waiting for|--trace-warnings", line, p.Output())
 				continue
 			}
 			v.Begin, v.End = time.Unix(0, begin), time.Unix(0, end)
