@@ -37,6 +37,7 @@ var clientExamples = []struct {
 	last string
 }{
 	{name: "Do", prints: `\S+ \S+ writing the report with token \d+`},
+	{name: "nesting"},
 	{name: "Acquire"},
 	{
 		name: "options", held: "/jobs/report", until: "error: ",
