@@ -26,6 +26,8 @@ const (
 	// handshake would add work. But it may also mean a proxy that accepts everything. It must exceed the two
 	// seconds for which a busy node queues a handshake, and leave the fallback time before the dial times out.
 	connectedStart = 2300 * time.Millisecond
+	// nodeConnectedStart is the same for a node, whose dials time out after two seconds.
+	nodeConnectedStart = 1200 * time.Millisecond
 	// rejectionTimeout is how long a rejection waits for the other transport. A firewall that inspects TLS shows a foreign
 	// certificate, and may still let QUIC pass.
 	rejectionTimeout = 500 * time.Millisecond
@@ -54,6 +56,7 @@ type dialer struct {
 	clock               clockwork.Clock
 	networks            map[transport.Name]transport.Network
 	preferred, fallback transport.Name
+	connectedStart      time.Duration
 
 	mu sync.Mutex
 	// fellBack says for each address when the preferred transport did not work, but the fallback did.
@@ -62,10 +65,13 @@ type dialer struct {
 
 func newDialer(asked transport.Name, node bool, overUDP, overTCP transport.Network) *dialer {
 	d := &dialer{
-		clock: clockwork.NewRealClock(), fellBack: map[string]time.Time{},
+		clock: clockwork.NewRealClock(), fellBack: map[string]time.Time{}, connectedStart: connectedStart,
 		networks: map[transport.Name]transport.Network{transport.QUIC: overUDP, transport.TCP: overTCP},
 	}
 	d.preferred, d.fallback = choose(asked, node)
+	if node {
+		d.connectedStart = nodeConnectedStart
+	}
 	return d
 }
 
@@ -149,7 +155,7 @@ func (d *dialer) race(ctx context.Context, address string, first, second transpo
 	go try(first)
 	one, ended := d.within(headStart, results)
 	if !ended && connected.Load() {
-		one, ended = d.within(connectedStart-headStart, results)
+		one, ended = d.within(d.connectedStart-headStart, results)
 	}
 	if ended && (one.final() || ctx.Err() != nil) {
 		return one
