@@ -51,7 +51,7 @@ func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error 
 	if err != nil {
 		return err
 	}
-	if err := unlessLost(ctx, g.all(), c.await); err != nil {
+	if _, err := unlessLost(ctx, g.all(), c.await); err != nil {
 		return err
 	}
 	return g.loss()

@@ -99,10 +99,10 @@ func (h *held) endValidityLocked(why error) {
 }
 
 // unlessLost calls wait with a context that also ends when one of the unreleased grants is lost, and then
-// returns that loss. The work under a grant could not stop within its margin while it waits for a lock.
-func unlessLost(ctx context.Context, grants []*Grant, wait func(context.Context) error) error {
+// returns that grant and its loss. The work under a grant could not stop within its margin while it waits for a lock.
+func unlessLost(ctx context.Context, grants []*Grant, wait func(context.Context) error) (*Grant, error) {
 	if len(grants) == 0 {
-		return wait(ctx)
+		return nil, wait(ctx)
 	}
 	held, cancel := context.WithCancelCause(withoutDetachedGrants(ctx))
 	defer cancel(nil)
@@ -111,14 +111,14 @@ func unlessLost(ctx context.Context, grants []*Grant, wait func(context.Context)
 	}
 	err := wait(held)
 	if !errors.Is(err, context.Canceled) {
-		return err
+		return nil, err
 	}
 	for _, g := range grants {
 		if loss := g.loss(); loss != nil && errors.Is(context.Cause(held), loss) {
-			return loss
+			return g, loss
 		}
 	}
-	return err
+	return nil, err
 }
 
 // cancelOnLoss calls cancel if the grant is lost before its release, and before stop is called.

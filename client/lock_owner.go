@@ -125,10 +125,13 @@ func outerLost(g *Grant, why error) *Error {
 // run calls acquire, records the grants and returns the application's handles on them.
 func (call *lockCall) run(ctx context.Context, acquire func(context.Context) ([]*Grant, error)) ([]*Grant, error) {
 	var grants []*Grant
-	err := unlessLost(ctx, call.enclosing, func(ctx context.Context) (err error) {
+	lost, err := unlessLost(ctx, call.enclosing, func(ctx context.Context) (err error) {
 		grants, err = acquire(ctx)
 		return err
 	})
+	if lost != nil {
+		err = outerLost(lost, err)
+	}
 	call.turn.leave()
 	call.stack.mu.Lock()
 	defer call.stack.mu.Unlock()

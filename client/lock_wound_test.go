@@ -49,7 +49,9 @@ func TestOlderOwnerGetsWhatAYoungerOneHolds(t *testing.T) {
 		assert.GreaterOrEqual(t, mono.Since(asked), work)
 		assert.ErrorIs(t, context.Cause(y.Context()), client.ReasonRevoked)
 		require.NoError(t, x.Release(t.Context()))
-		require.ErrorIs(t, <-waits, client.ReasonRevoked, "the nested wait ends with its outer grant")
+		ended := <-waits
+		require.ErrorIs(t, ended, client.ReasonRevoked)
+		require.ErrorContains(t, ended, "the outer grant is no longer held")
 	})
 }
 

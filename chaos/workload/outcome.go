@@ -53,6 +53,10 @@ func judge(op history.Operation, err error) (history.Outcome, string) {
 			break
 		}
 	}
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Op == "acquire" && errors.Is(e.Err, client.ErrLost) &&
+		errors.Is(e.Cause, client.ReasonRevoked) {
+		name = "ErrLost" // the revoked grant is an outer one, not the requested one
+	}
 	switch {
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return history.OutcomeUnknown, name
