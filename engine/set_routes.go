@@ -152,23 +152,33 @@ func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
 	}
 	// The number of the source does not suffice: a second restore may bring back a move that the first had undone.
 	number := max(uint64(e.lastToken), c.Table.Highest()) + 1
-	var rival *routes.Route
 	next.Confirmed = true
 	next.Counter = c.Table.Highest() // also for the cluster that will learn of its new range from this one
 	next.Routes = old.Routes.MergeFunc(c.Table.Routes, func(before, newest routes.Route) routes.Route {
-		switch {
-		case old.Owns(before) && newest != before:
-			rival = &newest
-		case !old.Owns(before) && next.Owns(newest):
+		if !old.Owns(before) && next.Owns(newest) {
 			newest.Number = number
 		}
 		return newest
 	})
-	if rival != nil {
+	if rival, found := findRival(old, next.Routes); found {
 		return e.rejectRoutes("cluster %s serves paths of %v, but another table has a later route for them, to %s: "+
 			"was a cluster confirmed without the others? Stop its clients, and restore it", old.Cluster, rival.Range, rival.Cluster)
 	}
 	return e.putTable(s, everything, next)
+}
+
+// findRival returns a merged route that replaces one of the cluster's own.
+func findRival(old *routes.Table, merged routes.Routes) (routes.Route, bool) {
+	for _, prefix := range slices.Concat(old.Routes, merged).Prefixes() {
+		for _, before := range old.Routes.In(routes.Range{Prefix: prefix}) {
+			for _, after := range merged.In(before.Range) {
+				if old.Owns(before) && (after.Cluster != before.Cluster || after.Number != before.Number) {
+					return after, true
+				}
+			}
+		}
+	}
+	return routes.Route{}, false
 }
 
 func (e *Engine) spread(s *session, c *Spread) Result {
