@@ -24,24 +24,24 @@ class Cluster:
 
     def __enter__(self) -> Cluster:
         with ExitStack() as stack:
-            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lockstep-")))
-            self.data = str(folder / "data")
+            directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lockstep-")))
+            self.data = str(directory / "data")
             stack.callback(_use, _use({"LOCKSTEP_DATA": self.data}))
             try:
-                with open(folder / "log", "wb") as log:
+                with open(directory / "log", "wb") as log:
                     node = subprocess.Popen(["lockstepd", "dev", "--nodes=1", "--http-port=0"], stdout=log, stderr=log)
             except FileNotFoundError:
-                raise ConfigError("lockstepd is not in PATH: install Lockstep, or add the folder bin of its checkout") from None
+                raise ConfigError("lockstepd is not in PATH: install Lockstep, or add the bin directory of its checkout") from None
             stack.callback(node.wait)
             stack.callback(node.terminate)
             stack.callback(client.close)
             end = time.monotonic() + _START_WITHIN
             while self._command("locks", "--timeout=1s").returncode:
-                if b"in use by another process" in (folder / "log").read_bytes():  # a concurrent test chose the same free port
+                if b"in use by another process" in (directory / "log").read_bytes():  # a concurrent test chose the same free port
                     stack.close()
                     return self.__enter__()
                 if node.poll() is not None or time.monotonic() > end:
-                    raise Unavailable(f"lockstepd has not started: {(folder / 'log').read_text()}")
+                    raise Unavailable(f"lockstepd has not started: {(directory / 'log').read_text()}")
                 time.sleep(0.05)
             self._stack = stack.pop_all()
         return self

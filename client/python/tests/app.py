@@ -12,9 +12,9 @@ from pathlib import Path
 import lockstep
 
 
-def count(folder: str, number: str) -> None:
+def count(directory: str, number: str) -> None:
     """Adds 50 to a counter. Every second process uses asyncio."""
-    counter, added = Path(folder, "counter"), 0
+    counter, added = Path(directory, "counter"), 0
     request = lockstep.Client(ttl=6).lock("/counter", margin=2)
 
     def add(grant: lockstep.Grant) -> None:
@@ -23,7 +23,7 @@ def count(folder: str, number: str) -> None:
         grant.check()
         value = int(counter.read_text())
         time.sleep(0.002)
-        while Path(folder, f"pause-{value}").exists():
+        while Path(directory, f"pause-{value}").exists():
             time.sleep(0.01)
         end = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
         grant.check()

@@ -13,7 +13,7 @@ async function line() {
 
 const roles: Record<string, (...args: string[]) => Promise<void>> = {
   /** Adds 50 to a counter. */
-  async count(folder) {
+  async count(directory) {
     const client = new Client({ ttlMs: 6000 });
     console.log("ready");
     await line();
@@ -22,12 +22,12 @@ const roles: Record<string, (...args: string[]) => Promise<void>> = {
         await using grant = await client.lock("/counter", { marginMs: 2000 });
         const begin = process.hrtime.bigint();
         grant.check();
-        const value = Number(readFileSync(`${folder}/counter`, "utf8"));
+        const value = Number(readFileSync(`${directory}/counter`, "utf8"));
         await sleep(2);
-        while (existsSync(`${folder}/pause-${value}`)) await sleep(10);
+        while (existsSync(`${directory}/pause-${value}`)) await sleep(10);
         const end = process.hrtime.bigint();
         grant.check();
-        writeFileSync(`${folder}/counter`, String(value + 1).padStart(4, "0"), { flag: "r+" });
+        writeFileSync(`${directory}/counter`, String(value + 1).padStart(4, "0"), { flag: "r+" });
         added++;
         console.log(`held ${grant.token} ${grant.floor} ${begin} ${end}`);
       } catch (error) {
