@@ -31,12 +31,12 @@ const (
 	again = quiet + "worker c1/w1\nstep c1/w1 acquire again=1 keep=10ms\n"
 )
 
-// gated runs a command with the guest. It returns the exit code and the whole output.
+// gated runs a command with the guest. It returns the exit code, and stderr followed by stdout.
 func gated(t *testing.T, args ...string) (int, string) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	code := run(append(args, "--guest", simtest.Guest(t)), &out, &errs)
-	return code, out.String() + errs.String()
+	return code, errs.String() + out.String()
 }
 
 // file writes a string to a new file.
