@@ -100,7 +100,7 @@ func (s *FilteredView) Waiters(prefix, afterPath string, afterWaiter WaiterID) i
 		return s.view.Waiters(prefix, afterPath, afterWaiter)
 	}
 	return func(yield func(Waiter) bool) {
-		for w := range waitersOf(s.below(prefix, afterPath), afterPath, afterWaiter) {
+		for w := range waitersOf(s.readable(prefix, afterPath), afterPath, afterWaiter) {
 			if !yield(s.waiter(w)) {
 				return
 			}
