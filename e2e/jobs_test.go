@@ -30,6 +30,9 @@ func TestJobs(t *testing.T) {
 		{"reentrant describes the named locks", reentrantVariables},
 		{"reentrant ends with the lock that it uses", reentrantEnds},
 		{"reentrant commands are sequential", reentrantIsSequential},
+		{"reentrant rejects a sibling that exec made its child", reentrantAfterExec},
+		{"reentrant stops its background processes", reentrantStopsOrphans},
+		{"reentrant has the outer command's time to stop", reentrantInheritsYield},
 		{"skip speaks in a CI system", skipSpeaksInCI},
 		{"a permit gets its number", permitGetsItsNumber},
 		{"a number outlasts its broken permit", numberOutlastsItsPermit},
@@ -135,6 +138,41 @@ lockstep convert S
 echo "sibling $sibling, indirect $indirect, nested $nested, borrowed downgrade $borrowed, own downgrade $?"
 END
 lockstep lock /sequential -- sh job`, 0, "sibling 64, indirect 64, nested 0, borrowed downgrade 64, own downgrade 0")
+}
+
+func reentrantAfterExec(t *testing.T, c *harness.Cluster) {
+	jobEnds(t, c, `
+mkfifo begun go
+cat >job <<'END'
+inner="lockstep lock /after-exec --reentrant --"
+(read x <begun; $inner true; echo "sibling $?"; echo >go) &
+exec $inner sh -c 'echo >begun; read x <go'
+END
+lockstep lock /after-exec -- sh job`, 0, "sibling 64")
+}
+
+func reentrantStopsOrphans(t *testing.T, c *harness.Cluster) {
+	jobEnds(t, c, `
+mkfifo go result
+cat >job <<'END'
+exec 3<>go
+cat result >output &
+lockstep lock /orphans --reentrant -- sh -c 'exec >result; (read x <&3; echo running) &'
+echo >&3
+wait
+grep running output || echo stopped
+END
+lockstep lock /orphans -- sh job`, 0, "stopped")
+}
+
+func reentrantInheritsYield(t *testing.T, c *harness.Cluster) {
+	jobEnds(t, c, `
+mkfifo begun
+echo 'trap "sleep 1; echo cleaned up; exit" TERM; echo >begun; while :; do sleep 0.1; done' >worker
+lockstep lock /yields --yield 1m -- lockstep lock /yields --reentrant --yield 1ms -- sh -c 'sh worker; true' &
+read x <begun
+kill $!
+wait`, 0, "cleaned up")
 }
 
 // A daemon takes a lock of its own, and runs a job with --reentrant. The job lives on only if it uses no lock further out.

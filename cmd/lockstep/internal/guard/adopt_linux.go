@@ -1,9 +1,11 @@
 package guard
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"strconv"
+	"syscall"
 )
 
 // listenPID names the process for which systemd has opened sockets. See sd_listen_fds(3).
@@ -15,7 +17,9 @@ const adoptName = "lockstep-adopt"
 
 func adopt(path string, args []string) {
 	_ = os.Setenv(listenPID, strconv.Itoa(os.Getpid()))
-	_ = Exec(path, args, os.Environ())
+	if err := syscall.Exec(path, args, os.Environ()); errors.Is(err, syscall.ENOEXEC) { // see start
+		_ = syscall.Exec(shellPath, asScript(path, args), os.Environ())
+	}
 	os.Exit(126) // as a shell does when it cannot run a file
 }
 

@@ -52,15 +52,6 @@ func reap(pid int) (ws syscall.WaitStatus, err error) {
 	}
 }
 
-// Exec replaces this process by a program, which it finds like start. It returns only if that fails.
-func Exec(path string, args, env []string) error {
-	err := syscall.Exec(path, args, env)
-	if errors.Is(err, syscall.ENOEXEC) {
-		return syscall.Exec(shellPath, asScript(path, args), env)
-	}
-	return err
-}
-
 // asScript returns the arguments with which the shell runs the script at path.
 func asScript(path string, args []string) []string {
 	return append([]string{shellPath, path}, args[1:]...)

@@ -41,19 +41,6 @@ func (t tree) membersIn(table []process) []int {
 	return found
 }
 
-// IsWithin reports whether a process is root or a descendant of it. Without a process table, only root is.
-func IsWithin(pid, root int) bool {
-	table, _ := processTable()
-	for range table { // bounded, because the table is not an atomic snapshot
-		i := slices.IndexFunc(table, func(p process) bool { return p.pid == pid })
-		if pid == root || i < 0 {
-			break
-		}
-		pid = table[i].parent
-	}
-	return pid == root
-}
-
 // tree finds and signals the processes of one command.
 type tree struct {
 	// adopter is the process to which the kernel gives children whose parent has ended. first is the command's first

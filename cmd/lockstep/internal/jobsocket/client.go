@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/guard"
@@ -56,6 +57,8 @@ type Outer struct {
 	// Session names the session that holds the locks, as the lockstep process does.
 	Session string     `json:"session"`
 	Locks   []HeldLock `json:"locks"`
+	// Yield is the time that its command gets to stop.
+	Yield time.Duration `json:"yield_ns"`
 }
 
 // HeldLock is the state of a held lock.

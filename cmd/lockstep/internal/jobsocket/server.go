@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/internal/guard"
 )
 
 // Variable is the environment variable with the path of the socket.
@@ -44,6 +43,7 @@ type Server struct {
 	grants  []Grant
 	// numbers has the permit numbers, by path.
 	numbers map[string]string
+	yield   time.Duration
 	// admitted is closed once has is set. has reports whether a process belongs to the command.
 	admitted chan struct{}
 	has      func(pid int, keep bool) bool
@@ -53,18 +53,22 @@ type Server struct {
 	stop     context.CancelFunc
 	serving  sync.WaitGroup
 
-	// mu guards borrowers, and is held during a downgrade.
+	// mu guards borrower, and is held during a downgrade.
 	mu sync.Mutex
-	// borrowers are the processes that reentered the locks. Each is nested in the previous one.
-	borrowers []int
+	// borrower is the last process that reentered the locks, or 0. Its own command uses its socket.
+	borrower int
 }
 
 // Serve listens on a new socket. Answers wait for Admit. If no directory can hold the socket, Serve returns the error of the
-// system, and a Server that nobody can reach.
+// system, and an unreachable Server. A Server without grants forwards requests to the enclosing one.
 func Serve[G Grant](session string, grants ...G) (*Server, error) {
 	s := &Server{session: session, admitted: make(chan struct{})}
+	parents := []string{os.TempDir(), "/tmp", "/dev/shm", "/var/tmp"}
+	if outer := os.Getenv(Variable); len(grants) == 0 && outer != "" {
+		parents = slices.Insert(parents, 0, filepath.Dir(outer)) // removed even if the outer process kills this one
+	}
 	var err error
-	s.listener, s.dir, err = listen(os.TempDir(), "/tmp", "/dev/shm", "/var/tmp")
+	s.listener, s.dir, err = listen(parents...)
 	if err != nil {
 		return s, err
 	}
@@ -104,6 +108,9 @@ func (s *Server) Admit(has func(pid int, keep bool) bool) {
 
 // SetPermitNumbers sets the permit numbers, by path. Call it before Admit.
 func (s *Server) SetPermitNumbers(numbers map[string]string) { s.numbers = numbers }
+
+// SetYield sets the time that the command gets to stop. Call it before Admit.
+func (s *Server) SetYield(yield time.Duration) { s.yield = yield }
 
 // Dir returns the socket's private directory, or "" if there is no socket.
 func (s *Server) Dir() string { return s.dir }
@@ -171,6 +178,12 @@ func (s *Server) respond(ctx context.Context, conn net.Conn, line []byte) Respon
 	if !s.has(q.PID, q.Keep) {
 		return failed(errNotInCommand)
 	}
+	if q.Keep && !s.lend(q.PID) {
+		return failed(errSecondChild)
+	}
+	if len(s.grants) == 0 {
+		return forward(ctx, q)
+	}
 	var err error
 	switch q.Do {
 	case Convert:
@@ -187,6 +200,15 @@ func (s *Server) respond(ctx context.Context, conn net.Conn, line []byte) Respon
 		return failed(err)
 	}
 	return s.held()
+}
+
+// forward passes a request to the enclosing lockstep process.
+func forward(ctx context.Context, q Request) Response {
+	response, err := Call(ctx, q)
+	if err != nil {
+		return failed(err)
+	}
+	return response
 }
 
 // held returns the current state of the held locks.
@@ -206,10 +228,7 @@ func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
 
 // above returns the locks that this process and the enclosing ones still hold.
 func (s *Server) above(ctx context.Context, q Request) Response {
-	if q.Keep && !s.lend(q.PID) {
-		return failed(errSecondChild)
-	}
-	own := Outer{Session: s.session}
+	own := Outer{Session: s.session, Yield: s.yield}
 	for _, g := range s.grants {
 		if now := g.State(); !now.HeldUntil.IsZero() {
 			own.Locks = append(own.Locks, s.heldLock(g, now))
@@ -236,18 +255,15 @@ var errSecondChild = &client.Error{
 func (s *Server) lend(pid int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.isLentLocked() && !guard.IsWithin(pid, s.borrowers[len(s.borrowers)-1]) {
+	if pid != s.borrower && s.isLentLocked() {
 		return false
 	}
-	s.borrowers = slices.Compact(append(s.borrowers, pid))
+	s.borrower = pid
 	return true
 }
 
-// isLentLocked drops the borrowers that have exited, and reports whether any remain.
-func (s *Server) isLentLocked() bool {
-	s.borrowers = slices.DeleteFunc(s.borrowers, func(pid int) bool { return !s.has(pid, false /* keep */) })
-	return len(s.borrowers) > 0
-}
+// isLentLocked reports whether a borrower is still running.
+func (s *Server) isLentLocked() bool { return s.borrower != 0 && s.has(s.borrower, false /* keep */) }
 
 // validate checks the grants, and those further out if the command relies on them.
 func (s *Server) validate(ctx context.Context, q Request) (err error) {

@@ -106,7 +106,8 @@ that a process runs under a lock, because a daemon that CMD starts keeps them fo
 not, or if that command lacks some of the locks, lockstep waits for those. Either way, the
 variables describe the locks that you named. lockstep refuses to use the lock of an outer command
 with --hold, --min-hold, --delay, --persistent or --kill-daemons, or if LOCKSTEP_PERMIT would be
-wrong. Only one inner command at a time can use the locks of an outer command.
+wrong. Only one inner command at a time can use the locks of an outer command. Its background
+processes are stopped when it ends, as if it held the locks itself.
 
 If TRACEPARENT names an OpenTelemetry span, nodes that export traces add the wait and the grant
 to that trace. CMD inherits the variable.
@@ -277,10 +278,10 @@ func runLocked(
 		}
 	}
 	locks := slices.DeleteFunc(slices.Clone(requested), func(l client.LockRequest) bool { return borrowed[l.Path].Path != "" })
-	if len(locks) == 0 {
-		return lockedjob.Exec(executable, command, borrowedEnvironment(requested, borrowed))
-	}
 	defer catchSIGPIPE()()
+	if len(locks) == 0 {
+		return runBorrowed(ctx, out, lockedjob.Command{Path: executable, Args: command}, lockVariables(requested, borrowed), f.yield)
+	}
 	connecting, connected := f.connectContext(ctx)
 	defer connected()
 	responded := showProgress(out, maxProgressInterval, "no answer from the cluster yet; retrying until --timeout")

@@ -95,6 +95,7 @@ func (j *job) run(
 	}
 	defer controls.Close()
 	controls.SetPermitNumbers(j.numbers)
+	controls.SetYield(j.flags.yield)
 	state := heldLocks(j.all, j.numbers)
 	maps.Copy(state, borrowed)
 	command.Env = environment(append(lockVariables(requested, state),

@@ -6,12 +6,14 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/jobsocket"
+	"lockstep/cmd/lockstep/internal/lockedjob"
 )
 
 // borrow returns, by path, the requested locks that an enclosing command already holds. The environment cannot prove that,
@@ -130,13 +132,41 @@ func covering(ctx context.Context, c *client.Client, held []jobsocket.HeldLock, 
 	return nil, nil
 }
 
-// borrowedEnvironment returns the environment of a command that runs under borrowed locks alone.
-func borrowedEnvironment(locks []client.LockRequest, borrowed map[string]jobsocket.HeldLock) []string {
-	variables := lockVariables(locks, borrowed)
-	for _, name := range []string{jobsocket.Variable, sessionVariable} {
-		if value, set := os.LookupEnv(name); set {
-			variables = append(variables, name+"="+value)
-		}
+// runBorrowed runs a command under borrowed locks alone. The command has its own guard and socket, so
+// its background processes have stopped before the next command can borrow the locks.
+func runBorrowed(ctx context.Context, out cli.Output, command lockedjob.Command, variables []string, yield time.Duration) error {
+	now, err := queryOuter(ctx, jobsocket.Request{})
+	if err != nil {
+		return err
 	}
-	return environment(variables...)
+	for _, outer := range now.Above {
+		yield = max(yield, outer.Yield)
+	}
+	controls, err := jobsocket.Serve[jobsocket.Grant]("" /* session */)
+	if err != nil {
+		return err
+	}
+	defer controls.Close()
+	if session, set := os.LookupEnv(sessionVariable); set {
+		variables = append(variables, sessionVariable+"="+session)
+	}
+	command.Env = environment(append(variables, jobsocket.Variable+"="+controls.Path())...)
+	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Dir()
+	validity := borrowedValidity{until: time.Now().AddDate(100, 0, 0)}
+	outcome, err := lockedjob.Run(command, validity, lockedjob.Config{Yield: yield, Notef: out.Notef, Started: controls.Admit})
+	switch {
+	case err != nil:
+		return err
+	case outcome.Signal != 0:
+		return cli.SignalError{Signal: outcome.Signal}
+	default:
+		return cli.ExitError(outcome.Code)
+	}
 }
+
+// borrowedValidity never ends. The process that holds the locks stops this one if they are lost.
+type borrowedValidity struct{ until time.Time }
+
+func (borrowedValidity) Held() bool               { return true }
+func (v borrowedValidity) HeldUntil() time.Time   { return v.until }
+func (borrowedValidity) Context() context.Context { return context.Background() }

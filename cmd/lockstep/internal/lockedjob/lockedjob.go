@@ -118,11 +118,6 @@ func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
 	return r.watch(), nil
 }
 
-// Exec replaces this process by the command, which runs under the locks of an outer command. It returns only if that fails.
-func Exec(path string, args, env []string) error {
-	return startError(path, &os.PathError{Op: "start", Path: path, Err: guard.Exec(path, args, env)})
-}
-
 // startError explains why the system did not start the command.
 func startError(path string, err error) error {
 	var start *os.PathError // an error of the command itself, and not of its guard
