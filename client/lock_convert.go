@@ -29,7 +29,8 @@ type conversion struct {
 //   - [ErrTimeout]: ctx or the wait ended, and the grant was not converted.
 //   - [ErrOutcomeUnknown]: the service has not confirmed the withdrawal yet.
 //   - [ErrHeld]: the wait is 0, or two conversions would wait for each other ([ReasonUpgradeConflict]).
-//   - [ErrLost]: the grant ended during the call, or before it ([ReasonNotHeld]).
+//   - [ErrLost]: the grant ended during the call, or before it ([ReasonNotHeld]). The loss of an
+//     enclosing grant also ends a wait.
 //   - [ErrInvalid] with [ReasonAlreadyWaiting]: another conversion of the grant is in progress.
 //   - [ErrInvalid]: the grant would lose permissions while another acquisition shares it; see [Reentrant].
 //   - Any other error of [Lock.Acquire].
@@ -51,7 +52,15 @@ func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error 
 	if err != nil {
 		return err
 	}
-	if _, err := unlessLost(ctx, g.all(), c.await); err != nil {
+	required := g.all()
+	if !c.from.Covers(to) { // a downgrade never waits
+		required = append(required, g.call.outerGrants()...)
+	}
+	lost, err := unlessLost(ctx, required, c.await)
+	if lost != nil && lost != g {
+		return &Error{Op: "convert", Path: g.Path(), Err: ErrLost, Detail: "the outer grant of " + lost.Path() + " is no longer held"}
+	}
+	if err != nil {
 		return err
 	}
 	return g.loss()

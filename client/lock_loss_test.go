@@ -168,6 +168,20 @@ func TestUpgradeReportsALossWhileWaiting(t *testing.T) {
 	})
 }
 
+func TestNestedUpgradeEndsWithAnEnclosingGrant(t *testing.T) {
+	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+		shared := client.WithMode(client.ModeShared)
+		acquire(t, c.Session(t), "/b", shared)
+		outer, err := cl.Acquire(t.Context(), "/a", client.WithHold(6*time.Second))
+		require.NoError(t, err)
+		inner, err := cl.Acquire(t.Context(), "/b", shared, client.Within(outer))
+		require.NoError(t, err)
+		require.ErrorIs(t, inner.Upgrade(t.Context(), client.WithWait(time.Minute)), client.ErrLost)
+		assert.True(t, inner.Held())
+		mono.Sleep(stopMargin)
+	})
+}
+
 func TestLockDelayProtectsWorkThatOutlastsItsSession(t *testing.T) {
 	for _, explicit := range []bool{false, true} {
 		withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {

@@ -148,6 +148,17 @@ func (call *lockCall) reenters(path string) bool {
 	return slices.ContainsFunc(call.enclosing, func(g *Grant) bool { return g.Path() == path && g.inUse() })
 }
 
+// outerGrants returns the grants of the calls that enclose this one.
+func (call *lockCall) outerGrants() (grants []*Grant) {
+	st := call.stack
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	for _, earlier := range st.calls[:max(slices.Index(st.calls, call), 0)] {
+		grants = append(grants, earlier.grants...)
+	}
+	return grants
+}
+
 // outerIn returns an enclosing grant in a cluster, or nil.
 func (call *lockCall) outerIn(c *Cluster) *Grant {
 	for _, g := range call.enclosing {
