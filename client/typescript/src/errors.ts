@@ -54,5 +54,6 @@ export function lossIn(error: unknown): LockLostError | undefined {
     if (typeof one !== "object" || !one) continue; // under Jest, the errors of Node.js are no instances of Error
     if ("error" in one && "suppressed" in one) errors.add(one.error).add(one.suppressed);
     else errors.add((one as Error).cause);
+    if ("errors" in one && Array.isArray(one.errors)) for (const member of one.errors) errors.add(member); // from Promise.any
   }
 }

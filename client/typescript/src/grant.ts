@@ -77,7 +77,7 @@ function newGrant(granted: Frame, paths: string[], hasValue: boolean): Grant {
     },
     remainingMs: () => frame().remainingMs(),
     release: () => frame().release(),
-    [Symbol.asyncDispose]: () => frame().unwind(), // a disposer cannot see whether its block threw
+    [Symbol.asyncDispose]: () => frame().dispose(),
     async extend(holdMs) {
       LOCK.holdMs(holdMs, "holdMs");
       grant.check();

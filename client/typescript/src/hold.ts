@@ -18,6 +18,8 @@ export interface User {
 
 /** The locks of one server request. Reentrant calls share a hold, and the last one releases it. */
 export class Hold implements Holder {
+  /** The latest loss in this thread, except by closing a client. */
+  static lastLoss?: LockLostError;
   readonly paths: string[];
   readonly users = new Set<User>();
   readonly stopped: Promise<void>;
@@ -66,7 +68,9 @@ export class Hold implements Holder {
     this.#loss = { error, margin: span(this.granted.marginMs) };
     this.#checkIn(this.granted.marginMs);
     for (const user of this.users) user.lose(error);
-    if (reason !== "closed") this.channel.warn(error.message);
+    if (reason === "closed") return;
+    Hold.lastLoss = error;
+    this.channel.warn(error.message);
   }
 
   /** Removes a user. It returns a loss that only the server's response has revealed. */
@@ -80,6 +84,7 @@ export class Hold implements Holder {
     if (outcome === "late" && !this.#loss) this.channel.warn(`${this.paths[0]} remains held until a node responds or its TTL expires`);
     if (outcome !== "broken" || this.#loss) return;
     const loss = this.error("it was released by force", "broken");
+    Hold.lastLoss = loss;
     user.lose(loss);
     return loss;
   }

@@ -3,7 +3,7 @@
 
 import timers from "node:timers";
 import { DeadlockError, type LockLostError, lossIn, RejectedError } from "./errors.js";
-import type { Hold, User } from "./hold.js";
+import { Hold, type User } from "./hold.js";
 import type { Mode, Terms } from "./protocol.js";
 
 const { setTimeout } = timers; // before a test replaces it
@@ -25,6 +25,8 @@ export class Frame implements User {
   #interruption?: LockLostError;
   /** Why the grant is no longer valid, once it is released or its block has ended. */
   #ended?: LockLostError;
+  /** `Hold.lastLoss` at the time of the grant. */
+  #earlierLoss?: LockLostError;
   #released?: Promise<LockLostError | undefined>;
 
   constructor(outer?: Frame) {
@@ -63,6 +65,7 @@ export class Frame implements User {
 
   attach(hold: Hold): void {
     this.#hold = hold;
+    this.#earlierLoss = Hold.lastLoss;
     hold.users.add(this);
   }
 
@@ -122,6 +125,15 @@ export class Frame implements User {
     if (loss) throw loss; // its margin has already begun
     this.#end(cause);
     setTimeout(() => this.release().catch(() => {}), this.hold.granted.marginMs).unref();
+  }
+
+  /**
+   * Ends an `await using` block. A disposer cannot see what its block threw, so any loss since the grant
+   * counts. Nested blocks are exempt, because an unrelated loss would cause their next sibling to be rejected.
+   */
+  dispose(): Promise<void> {
+    const [outermost] = this.#stack;
+    return this.unwind(outermost === this && Hold.lastLoss !== this.#earlierLoss ? Hold.lastLoss : undefined);
   }
 
   #end(why: LockLostError): void {

@@ -181,6 +181,6 @@ export interface Rate {
 export interface RateLimiter {
   /** Waits in the lock's queue for permits, by default one. */
   wait(permits?: number, options?: Pick<LockOptions, "waitMs" | "signal">): Promise<void>;
-  /** Takes the permits if they are free and nobody waits, and returns whether it has. */
+  /** Acquires the permits if they are free and there are no waiters. Returns whether it succeeded. */
   allow(permits?: number): Promise<boolean>;
 }

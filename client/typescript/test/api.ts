@@ -141,6 +141,20 @@ test("a loss keeps the locks of all blocks that it unwinds", async () => {
   assert.deepEqual(released, [false, false, false, true]);
 });
 
+test("a block keeps its lock when an independent loss unwinds it", async () => {
+  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  const grants: Grant[] = [];
+  const work = own.lock("/node/any/callback", async (callback) => {
+    await using disposed = await own.lock("/node/any/disposed");
+    grants.push(callback, disposed);
+    await Promise.any([own.lock("/node/any/lost", ({ path }) => command("release", path, "--force", "--now"))]);
+  });
+  await assert.rejects(work, AggregateError);
+  const released = await Promise.all(grants.map(({ path }) => free(path)));
+  await Promise.allSettled(grants.map((grant) => grant.release()));
+  assert.deepEqual(released, [false, false]);
+});
+
 test("a block keeps its lock after the loss of a child that has ended", async () => {
   await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
   const outer = await own.lock("/node/ended/outer");
