@@ -63,7 +63,7 @@ class RateLimiter:
     wait = blocking(wait_async)
 
     async def allow_async(self, permits: int = 1) -> bool:
-        """Takes the permits if they are free and nobody waits, and returns whether it has."""
+        """Acquires the permits if they are free and there are no waiters. Returns whether it succeeded."""
         with suppress(NotAcquired):
             await self.wait_async(permits, wait=0)
             return True
