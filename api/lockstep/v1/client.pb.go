@@ -10349,7 +10349,9 @@ type Status struct {
 	// The node's option federation.
 	Federation string `protobuf:"bytes,130,opt,name=federation,proto3" json:"federation,omitempty"`
 	// The cluster belongs to a federation, and serves no path until an operator confirms its routes.
-	Unconfirmed   bool `protobuf:"varint,131,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	Unconfirmed bool `protobuf:"varint,131,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	// The usage of each limit that can make this node reject requests. counts_hidden applies.
+	Capacity      []*Capacity `protobuf:"bytes,132,rep,name=capacity,proto3" json:"capacity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10671,6 +10673,86 @@ func (x *Status) GetUnconfirmed() bool {
 	return false
 }
 
+func (x *Status) GetCapacity() []*Capacity {
+	if x != nil {
+		return x.Capacity
+	}
+	return nil
+}
+
+// Capacity is the usage of one limit. See "Capacity" in docs/reference.md.
+type Capacity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The limit's name, as in the label of lockstep_capacity_used.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Used uint64 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	// The usage at which rejections begin.
+	Limit uint64 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// For a limit that applies to each principal, namespace, lock or session: the one that is closest
+	// to it, as in "lock /jobs". Only operators see it.
+	Subject       string `protobuf:"bytes,4,opt,name=subject,proto3" json:"subject,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Capacity) Reset() {
+	*x = Capacity{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Capacity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Capacity) ProtoMessage() {}
+
+func (x *Capacity) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
+func (*Capacity) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+}
+
+func (x *Capacity) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Capacity) GetUsed() uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *Capacity) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *Capacity) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
 // SplitBrain says that a node does not share the history of the node that reports it. See "Split brain" in docs/repair.md.
 type SplitBrain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -10685,7 +10767,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10697,7 +10779,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10710,7 +10792,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -10746,7 +10828,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10758,7 +10840,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10771,7 +10853,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Distance) GetNode() string {
@@ -10807,7 +10889,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10819,7 +10901,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10832,7 +10914,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -10887,7 +10969,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10899,7 +10981,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10912,7 +10994,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CA) GetId() string {
@@ -10963,7 +11045,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10975,7 +11057,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10988,7 +11070,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -11052,7 +11134,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11064,7 +11146,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11077,7 +11159,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *BackupRequest) GetReport() bool {
@@ -11101,7 +11183,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11113,7 +11195,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11126,7 +11208,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -11198,7 +11280,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11210,7 +11292,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11223,7 +11305,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -11254,7 +11336,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11266,7 +11348,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11279,7 +11361,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -11348,7 +11430,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11360,7 +11442,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11373,7 +11455,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -11392,7 +11474,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11404,7 +11486,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11417,7 +11499,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -11436,7 +11518,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11448,7 +11530,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11461,7 +11543,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -11480,7 +11562,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11492,7 +11574,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11505,7 +11587,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -11524,7 +11606,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11536,7 +11618,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11549,7 +11631,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -11568,7 +11650,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11580,7 +11662,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11593,7 +11675,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -11616,7 +11698,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11628,7 +11710,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11641,7 +11723,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -11698,7 +11780,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11710,7 +11792,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11723,7 +11805,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -11776,7 +11858,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11788,7 +11870,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11801,7 +11883,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -11820,7 +11902,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11832,7 +11914,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11845,7 +11927,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -11864,7 +11946,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11876,7 +11958,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11889,7 +11971,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -11908,7 +11990,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11920,7 +12002,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11933,7 +12015,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -11952,7 +12034,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11964,7 +12046,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11977,7 +12059,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -11996,7 +12078,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12008,7 +12090,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12021,7 +12103,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -12040,7 +12122,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12052,7 +12134,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12065,7 +12147,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -12084,7 +12166,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12096,7 +12178,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12109,7 +12191,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -12128,7 +12210,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12140,7 +12222,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12153,7 +12235,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -12172,7 +12254,7 @@ type GetLockResponse struct {
 
 func (x *GetLockResponse) Reset() {
 	*x = GetLockResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12184,7 +12266,7 @@ func (x *GetLockResponse) String() string {
 func (*GetLockResponse) ProtoMessage() {}
 
 func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12197,7 +12279,7 @@ func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLockResponse.ProtoReflect.Descriptor instead.
 func (*GetLockResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *GetLockResponse) GetLockInfo() *LockInfo {
@@ -12216,7 +12298,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12228,7 +12310,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12241,7 +12323,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -12260,7 +12342,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12272,7 +12354,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12285,7 +12367,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -12304,7 +12386,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12316,7 +12398,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12329,7 +12411,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -12348,7 +12430,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12360,7 +12442,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12373,7 +12455,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -12392,7 +12474,7 @@ type GetWaitGraphResponse struct {
 
 func (x *GetWaitGraphResponse) Reset() {
 	*x = GetWaitGraphResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12404,7 +12486,7 @@ func (x *GetWaitGraphResponse) String() string {
 func (*GetWaitGraphResponse) ProtoMessage() {}
 
 func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12417,7 +12499,7 @@ func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
@@ -12436,7 +12518,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12448,7 +12530,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12461,7 +12543,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -12480,7 +12562,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12492,7 +12574,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12505,7 +12587,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -12524,7 +12606,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12536,7 +12618,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12549,7 +12631,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -12568,7 +12650,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12580,7 +12662,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12593,7 +12675,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
@@ -12612,7 +12694,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12624,7 +12706,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12637,7 +12719,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -12656,7 +12738,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12668,7 +12750,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12681,7 +12763,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -12700,7 +12782,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12712,7 +12794,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12725,7 +12807,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -12744,7 +12826,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12756,7 +12838,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12769,7 +12851,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -12788,7 +12870,7 @@ type GetRoutesResponse struct {
 
 func (x *GetRoutesResponse) Reset() {
 	*x = GetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12800,7 +12882,7 @@ func (x *GetRoutesResponse) String() string {
 func (*GetRoutesResponse) ProtoMessage() {}
 
 func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12813,7 +12895,7 @@ func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *GetRoutesResponse) GetRoutes() *Routes {
@@ -12832,7 +12914,7 @@ type GetRangeResponse struct {
 
 func (x *GetRangeResponse) Reset() {
 	*x = GetRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12844,7 +12926,7 @@ func (x *GetRangeResponse) String() string {
 func (*GetRangeResponse) ProtoMessage() {}
 
 func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12857,7 +12939,7 @@ func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
 func (*GetRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *GetRangeResponse) GetRangeState() *RangeState {
@@ -12876,7 +12958,7 @@ type InitRoutesResponse struct {
 
 func (x *InitRoutesResponse) Reset() {
 	*x = InitRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12888,7 +12970,7 @@ func (x *InitRoutesResponse) String() string {
 func (*InitRoutesResponse) ProtoMessage() {}
 
 func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12901,7 +12983,7 @@ func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
 func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *InitRoutesResponse) GetDone() *Done {
@@ -12920,7 +13002,7 @@ type SetClustersResponse struct {
 
 func (x *SetClustersResponse) Reset() {
 	*x = SetClustersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12932,7 +13014,7 @@ func (x *SetClustersResponse) String() string {
 func (*SetClustersResponse) ProtoMessage() {}
 
 func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12945,7 +13027,7 @@ func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
 func (*SetClustersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SetClustersResponse) GetDone() *Done {
@@ -12964,7 +13046,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12976,7 +13058,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12989,7 +13071,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -13008,7 +13090,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13020,7 +13102,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13033,7 +13115,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -13052,7 +13134,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13064,7 +13146,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13077,7 +13159,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -13096,7 +13178,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13108,7 +13190,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13121,7 +13203,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -13140,7 +13222,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13152,7 +13234,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13165,7 +13247,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -13185,7 +13267,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13197,7 +13279,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13210,7 +13292,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -13232,7 +13314,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13244,7 +13326,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13257,7 +13339,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13286,7 +13368,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13298,7 +13380,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13311,7 +13393,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -13348,7 +13430,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13360,7 +13442,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13373,7 +13455,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -13421,7 +13503,7 @@ type RangeState struct {
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13433,7 +13515,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13446,7 +13528,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -13537,7 +13619,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13549,7 +13631,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13562,7 +13644,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -13591,7 +13673,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13603,7 +13685,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13616,7 +13698,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -13653,7 +13735,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13665,7 +13747,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13678,7 +13760,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -13713,7 +13795,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13725,7 +13807,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13738,7 +13820,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -13771,7 +13853,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13783,7 +13865,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13796,7 +13878,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -13844,7 +13926,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13856,7 +13938,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13869,7 +13951,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -13901,7 +13983,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13913,7 +13995,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13926,7 +14008,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -13969,7 +14051,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13981,7 +14063,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13994,7 +14076,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -14028,7 +14110,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14040,7 +14122,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14091,7 +14173,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14103,7 +14185,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14180,7 +14262,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14192,7 +14274,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14242,7 +14324,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14254,7 +14336,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14305,7 +14387,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14317,7 +14399,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15192,8 +15274,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bcritical\x18\x01 \x01(\bR\bcritical\x12\x12\n" +
 	"\x04what\x18\x02 \x01(\tR\x04what\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\v\n" +
-	"\tGetStatus\"\xd7\n" +
-	"\n" +
+	"\tGetStatus\"\x8b\v\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -15243,9 +15324,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"federation\x18\x82\x01 \x01(\tR\n" +
 	"federation\x12!\n" +
-	"\vunconfirmed\x18\x83\x01 \x01(\bR\vunconfirmedB\f\n" +
+	"\vunconfirmed\x18\x83\x01 \x01(\bR\vunconfirmed\x122\n" +
+	"\bcapacity\x18\x84\x01 \x03(\v2\x15.lockstep.v1.CapacityR\bcapacityB\f\n" +
 	"\n" +
-	"_disk_free\"L\n" +
+	"_disk_free\"b\n" +
+	"\bCapacity\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\x04R\x05limit\x12\x18\n" +
+	"\asubject\x18\x04 \x01(\tR\asubject\"L\n" +
 	"\n" +
 	"SplitBrain\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
@@ -15518,7 +15605,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 178)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 179)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                     // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                // 1: lockstep.v1.Hello.Kind
@@ -15640,96 +15727,97 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*Cluster)(nil),                // 117: lockstep.v1.Cluster
 	(*GetStatus)(nil),              // 118: lockstep.v1.GetStatus
 	(*Status)(nil),                 // 119: lockstep.v1.Status
-	(*SplitBrain)(nil),             // 120: lockstep.v1.SplitBrain
-	(*Distance)(nil),               // 121: lockstep.v1.Distance
-	(*Certificates)(nil),           // 122: lockstep.v1.Certificates
-	(*CA)(nil),                     // 123: lockstep.v1.CA
-	(*ScheduledBackups)(nil),       // 124: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),          // 125: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),            // 126: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),          // 127: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),         // 128: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),    // 129: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),    // 130: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),     // 131: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil), // 132: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),     // 133: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),   // 134: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),        // 135: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),        // 136: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),         // 137: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),        // 138: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),         // 139: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),       // 140: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),       // 141: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),         // 142: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil), // 143: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),       // 144: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),      // 145: lockstep.v1.ListRulesResponse
-	(*GetLockResponse)(nil),        // 146: lockstep.v1.GetLockResponse
-	(*ListLocksResponse)(nil),      // 147: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),    // 148: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),  // 149: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),  // 150: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),   // 151: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),        // 152: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),    // 153: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),      // 154: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),     // 155: lockstep.v1.GetClusterResponse
-	(*ListMembersResponse)(nil),    // 156: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),   // 157: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),         // 158: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),         // 159: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),      // 160: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),       // 161: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),     // 162: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),    // 163: lockstep.v1.SetClustersResponse
-	(*SetRoutesResponse)(nil),      // 164: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),         // 165: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),          // 166: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),     // 167: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),  // 168: lockstep.v1.TransferRangeResponse
-	(*GetRoutes)(nil),              // 169: lockstep.v1.GetRoutes
-	(*Routes)(nil),                 // 170: lockstep.v1.Routes
-	(*Draining)(nil),               // 171: lockstep.v1.Draining
-	(*GetRange)(nil),               // 172: lockstep.v1.GetRange
-	(*RangeState)(nil),             // 173: lockstep.v1.RangeState
-	(*InitRoutes)(nil),             // 174: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),            // 175: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),              // 176: lockstep.v1.SetRoutes
-	(*Spread)(nil),                 // 177: lockstep.v1.Spread
-	(*Drain)(nil),                  // 178: lockstep.v1.Drain
-	(*Drained)(nil),                // 179: lockstep.v1.Drained
-	(*CopyValues)(nil),             // 180: lockstep.v1.CopyValues
-	(*TransferRange)(nil),          // 181: lockstep.v1.TransferRange
-	(*OpenSession_Outer)(nil),      // 182: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),     // 183: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),    // 184: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),           // 185: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),        // 186: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                 // 187: lockstep.v1.Member
-	(*Problem)(nil),                // 188: lockstep.v1.Problem
-	(*Rejection)(nil),              // 189: lockstep.v1.Rejection
-	(*Position)(nil),               // 190: lockstep.v1.Position
-	(Mode)(0),                      // 191: lockstep.v1.Mode
-	(*LockRequest)(nil),            // 192: lockstep.v1.LockRequest
-	(*Grant)(nil),                  // 193: lockstep.v1.Grant
-	(KeyAction)(0),                 // 194: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),            // 195: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                 // 196: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),            // 197: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),             // 198: lockstep.v1.RouteTable
-	(*Event)(nil),                  // 199: lockstep.v1.Event
-	(*Lock)(nil),                   // 200: lockstep.v1.Lock
-	(Policy)(0),                    // 201: lockstep.v1.Policy
-	(DeadlockScheme)(0),            // 202: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                  // 203: lockstep.v1.Rules
-	(*Deadlock)(nil),               // 204: lockstep.v1.Deadlock
-	(*LockDelay)(nil),              // 205: lockstep.v1.LockDelay
-	(*Attempts)(nil),               // 206: lockstep.v1.Attempts
-	(*Range)(nil),                  // 207: lockstep.v1.Range
-	(*CopiedValue)(nil),            // 208: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),       // 209: lockstep.v1.FederatedCluster
+	(*Capacity)(nil),               // 120: lockstep.v1.Capacity
+	(*SplitBrain)(nil),             // 121: lockstep.v1.SplitBrain
+	(*Distance)(nil),               // 122: lockstep.v1.Distance
+	(*Certificates)(nil),           // 123: lockstep.v1.Certificates
+	(*CA)(nil),                     // 124: lockstep.v1.CA
+	(*ScheduledBackups)(nil),       // 125: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),          // 126: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),            // 127: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),          // 128: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),         // 129: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),    // 130: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),    // 131: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),     // 132: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil), // 133: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),     // 134: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),   // 135: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),        // 136: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),        // 137: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),         // 138: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),        // 139: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),         // 140: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),       // 141: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),       // 142: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),         // 143: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil), // 144: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),       // 145: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),      // 146: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),        // 147: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),      // 148: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),    // 149: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),  // 150: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),  // 151: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),   // 152: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),        // 153: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),    // 154: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),      // 155: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),     // 156: lockstep.v1.GetClusterResponse
+	(*ListMembersResponse)(nil),    // 157: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),   // 158: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),         // 159: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),         // 160: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),      // 161: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),       // 162: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),     // 163: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),    // 164: lockstep.v1.SetClustersResponse
+	(*SetRoutesResponse)(nil),      // 165: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),         // 166: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),          // 167: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),     // 168: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),  // 169: lockstep.v1.TransferRangeResponse
+	(*GetRoutes)(nil),              // 170: lockstep.v1.GetRoutes
+	(*Routes)(nil),                 // 171: lockstep.v1.Routes
+	(*Draining)(nil),               // 172: lockstep.v1.Draining
+	(*GetRange)(nil),               // 173: lockstep.v1.GetRange
+	(*RangeState)(nil),             // 174: lockstep.v1.RangeState
+	(*InitRoutes)(nil),             // 175: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),            // 176: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),              // 177: lockstep.v1.SetRoutes
+	(*Spread)(nil),                 // 178: lockstep.v1.Spread
+	(*Drain)(nil),                  // 179: lockstep.v1.Drain
+	(*Drained)(nil),                // 180: lockstep.v1.Drained
+	(*CopyValues)(nil),             // 181: lockstep.v1.CopyValues
+	(*TransferRange)(nil),          // 182: lockstep.v1.TransferRange
+	(*OpenSession_Outer)(nil),      // 183: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),     // 184: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),    // 185: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),           // 186: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),        // 187: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                 // 188: lockstep.v1.Member
+	(*Problem)(nil),                // 189: lockstep.v1.Problem
+	(*Rejection)(nil),              // 190: lockstep.v1.Rejection
+	(*Position)(nil),               // 191: lockstep.v1.Position
+	(Mode)(0),                      // 192: lockstep.v1.Mode
+	(*LockRequest)(nil),            // 193: lockstep.v1.LockRequest
+	(*Grant)(nil),                  // 194: lockstep.v1.Grant
+	(KeyAction)(0),                 // 195: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),            // 196: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                 // 197: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),            // 198: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),             // 199: lockstep.v1.RouteTable
+	(*Event)(nil),                  // 200: lockstep.v1.Event
+	(*Lock)(nil),                   // 201: lockstep.v1.Lock
+	(Policy)(0),                    // 202: lockstep.v1.Policy
+	(DeadlockScheme)(0),            // 203: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                  // 204: lockstep.v1.Rules
+	(*Deadlock)(nil),               // 205: lockstep.v1.Deadlock
+	(*LockDelay)(nil),              // 206: lockstep.v1.LockDelay
+	(*Attempts)(nil),               // 207: lockstep.v1.Attempts
+	(*Range)(nil),                  // 208: lockstep.v1.Range
+	(*CopiedValue)(nil),            // 209: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),       // 210: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -15737,9 +15825,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	187, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	187, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	188, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	188, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	188, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	189, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -15778,17 +15866,17 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	33,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	34,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	38,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	169, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	172, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	174, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	175, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	176, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	177, // 51: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	178, // 52: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	180, // 53: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	181, // 54: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	188, // 55: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	189, // 56: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	170, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	173, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	175, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	176, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	177, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	178, // 51: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	179, // 52: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	181, // 53: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	182, // 54: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	189, // 55: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	190, // 56: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
 	18,  // 57: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	20,  // 58: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	22,  // 59: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
@@ -15819,132 +15907,132 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	40,  // 84: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
 	36,  // 85: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
 	39,  // 86: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	170, // 87: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	173, // 88: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	179, // 89: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	190, // 90: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	182, // 91: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	190, // 92: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	190, // 93: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	171, // 87: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	174, // 88: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	180, // 89: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	191, // 90: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	183, // 91: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	191, // 92: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	191, // 93: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
 	16,  // 94: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	190, // 95: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	191, // 95: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	16,  // 96: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	191, // 97: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	192, // 98: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	193, // 99: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	193, // 100: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	190, // 101: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	190, // 102: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	192, // 97: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	193, // 98: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	194, // 99: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	194, // 100: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	191, // 101: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	191, // 102: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	16,  // 103: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	190, // 104: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	191, // 104: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
 	16,  // 105: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	191, // 106: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	192, // 106: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	16,  // 107: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	191, // 108: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	192, // 109: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	192, // 108: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	193, // 109: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
 	35,  // 110: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	194, // 111: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	195, // 111: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
 	37,  // 112: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	190, // 113: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	193, // 114: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	193, // 115: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	190, // 116: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	191, // 113: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	194, // 114: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	194, // 115: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	191, // 116: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
 	16,  // 117: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	190, // 118: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	191, // 118: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	16,  // 119: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	190, // 120: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	191, // 120: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
 	16,  // 121: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
 	16,  // 122: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 123: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	193, // 124: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	193, // 125: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	190, // 126: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	195, // 127: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	194, // 124: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	194, // 125: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	191, // 126: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	196, // 127: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
 	50,  // 128: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	196, // 129: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	197, // 130: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	190, // 131: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	197, // 129: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	198, // 130: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	191, // 131: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
 	15,  // 132: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	193, // 133: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	193, // 134: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	190, // 135: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	194, // 133: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	194, // 134: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	191, // 135: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
 	54,  // 136: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
 	56,  // 137: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
 	3,   // 138: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	190, // 139: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	191, // 139: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
 	59,  // 140: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
 	61,  // 141: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
 	58,  // 142: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	190, // 143: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	191, // 143: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
 	59,  // 144: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
 	64,  // 145: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
 	75,  // 146: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
 	65,  // 147: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
 	66,  // 148: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
 	63,  // 149: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	188, // 150: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	190, // 151: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	198, // 152: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	199, // 153: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	190, // 154: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	189, // 150: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	191, // 151: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	199, // 152: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	200, // 153: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	191, // 154: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
 	4,   // 155: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	190, // 156: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	199, // 157: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	190, // 158: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	191, // 156: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	200, // 157: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	191, // 158: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
 	70,  // 159: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	198, // 160: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
+	199, // 160: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
 	68,  // 161: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	200, // 162: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	201, // 162: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
 	69,  // 163: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
 	68,  // 164: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
 	74,  // 165: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
 	5,   // 166: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	200, // 167: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	201, // 167: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
 	69,  // 168: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	195, // 169: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	196, // 169: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
 	68,  // 170: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
 	77,  // 171: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
 	6,   // 172: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	195, // 173: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	196, // 173: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
 	69,  // 174: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
 	68,  // 175: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	196, // 176: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	197, // 176: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
 	69,  // 177: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
 	16,  // 178: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	201, // 179: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	202, // 180: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	202, // 179: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	203, // 180: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
 	68,  // 181: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	203, // 182: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	204, // 182: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
 	69,  // 183: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
 	68,  // 184: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	204, // 185: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	205, // 185: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
 	69,  // 186: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
 	68,  // 187: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
 	88,  // 188: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	195, // 189: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	196, // 189: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
 	69,  // 190: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	193, // 191: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	205, // 192: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	194, // 191: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	206, // 192: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
 	89,  // 193: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	206, // 194: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	196, // 195: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	207, // 194: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	197, // 195: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
 	88,  // 196: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
 	68,  // 197: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	200, // 198: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	203, // 199: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	201, // 198: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	204, // 199: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
 	94,  // 200: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	195, // 201: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	196, // 201: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
 	69,  // 202: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
 	92,  // 203: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	183, // 204: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	184, // 205: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	184, // 204: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	185, // 205: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
 	93,  // 206: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	196, // 207: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	197, // 207: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
 	95,  // 208: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	191, // 209: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	193, // 210: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	205, // 211: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	196, // 212: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	192, // 209: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	194, // 210: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	206, // 211: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	197, // 212: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
 	68,  // 213: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
 	102, // 214: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
 	103, // 215: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
@@ -15962,183 +16050,184 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	105, // 227: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
 	8,   // 228: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
 	110, // 229: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	187, // 230: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	188, // 230: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
 	112, // 231: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
 	112, // 232: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
 	115, // 233: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
 	114, // 234: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
 	112, // 235: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
 	112, // 236: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	185, // 237: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	186, // 238: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	187, // 239: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	187, // 240: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	190, // 241: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	124, // 242: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	122, // 243: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	121, // 244: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	120, // 245: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	123, // 246: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	188, // 247: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 248: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 249: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 250: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 251: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 252: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 253: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 254: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 255: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	78,  // 256: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 257: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 258: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 259: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 260: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 261: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 262: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 263: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 264: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 265: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 266: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 267: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	22,  // 268: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	83,  // 269: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	72,  // 270: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	75,  // 271: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	80,  // 272: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	100, // 273: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	85,  // 274: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	87,  // 275: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	91,  // 276: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	113, // 277: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	119, // 278: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	117, // 279: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	109, // 280: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	109, // 281: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	97,  // 282: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 283: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	170, // 284: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	173, // 285: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 286: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 287: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 288: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 289: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	179, // 290: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 291: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 292: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	68,  // 293: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	198, // 294: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	171, // 295: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	207, // 296: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	207, // 297: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	200, // 298: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	208, // 299: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 300: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 301: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	209, // 302: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 303: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	198, // 304: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 305: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 306: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	207, // 307: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	190, // 308: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 309: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	207, // 310: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	208, // 311: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 312: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	193, // 313: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	187, // 314: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	119, // 315: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 316: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 317: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 318: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 319: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 320: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	76,  // 321: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	127, // 322: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 323: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 324: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 325: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 326: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 327: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 328: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 329: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 330: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 331: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	81,  // 332: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	82,  // 333: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	71,  // 334: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	73,  // 335: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	79,  // 336: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	99,  // 337: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	84,  // 338: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	86,  // 339: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	90,  // 340: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	111, // 341: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 342: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	118, // 343: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	116, // 344: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	107, // 345: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	108, // 346: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	96,  // 347: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	106, // 348: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	169, // 349: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	172, // 350: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	174, // 351: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	175, // 352: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	176, // 353: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	177, // 354: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	178, // 355: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	180, // 356: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	181, // 357: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	125, // 358: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	129, // 359: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	130, // 360: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	131, // 361: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	132, // 362: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	133, // 363: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	134, // 364: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	128, // 365: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	135, // 366: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	136, // 367: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	137, // 368: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	138, // 369: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	139, // 370: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	140, // 371: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	141, // 372: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	142, // 373: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	143, // 374: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	144, // 375: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	145, // 376: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	146, // 377: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	147, // 378: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	148, // 379: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	149, // 380: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	150, // 381: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	151, // 382: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	152, // 383: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	153, // 384: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 385: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	154, // 386: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	155, // 387: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	156, // 388: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	157, // 389: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	158, // 390: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	159, // 391: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	160, // 392: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	161, // 393: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	162, // 394: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	163, // 395: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	164, // 396: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	165, // 397: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	166, // 398: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	167, // 399: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	168, // 400: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	126, // 401: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	359, // [359:402] is the sub-list for method output_type
-	316, // [316:359] is the sub-list for method input_type
-	316, // [316:316] is the sub-list for extension type_name
-	316, // [316:316] is the sub-list for extension extendee
-	0,   // [0:316] is the sub-list for field type_name
+	186, // 237: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	187, // 238: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	188, // 239: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	188, // 240: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	191, // 241: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	125, // 242: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	123, // 243: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	122, // 244: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	121, // 245: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	120, // 246: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	124, // 247: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	189, // 248: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 249: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 250: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 251: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 252: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 253: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 254: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 255: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 256: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	78,  // 257: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 258: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 259: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 260: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 261: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 262: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 263: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 264: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 265: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 266: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 267: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 268: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 269: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	83,  // 270: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	72,  // 271: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	75,  // 272: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	80,  // 273: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	100, // 274: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	85,  // 275: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	87,  // 276: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	91,  // 277: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	113, // 278: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	119, // 279: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	117, // 280: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	109, // 281: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	109, // 282: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	97,  // 283: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 284: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	171, // 285: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	174, // 286: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 287: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 288: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 289: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 290: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	180, // 291: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 292: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 293: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	68,  // 294: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	199, // 295: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	172, // 296: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	208, // 297: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	208, // 298: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	201, // 299: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	209, // 300: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 301: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 302: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	210, // 303: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 304: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	199, // 305: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 306: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 307: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	208, // 308: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	191, // 309: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 310: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	208, // 311: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	209, // 312: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 313: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	194, // 314: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	188, // 315: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	119, // 316: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 317: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 318: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 319: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 320: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 321: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	76,  // 322: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	128, // 323: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 324: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 325: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 326: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 327: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 328: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 329: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 330: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 331: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 332: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	81,  // 333: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	82,  // 334: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	71,  // 335: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	73,  // 336: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	79,  // 337: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	99,  // 338: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	84,  // 339: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	86,  // 340: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	90,  // 341: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	111, // 342: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 343: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	118, // 344: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	116, // 345: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	107, // 346: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	108, // 347: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	96,  // 348: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	106, // 349: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	170, // 350: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	173, // 351: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	175, // 352: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	176, // 353: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	177, // 354: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	178, // 355: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	179, // 356: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	181, // 357: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	182, // 358: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	126, // 359: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	130, // 360: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	131, // 361: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	132, // 362: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	133, // 363: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	134, // 364: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	135, // 365: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	129, // 366: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	136, // 367: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	137, // 368: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	138, // 369: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	139, // 370: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	140, // 371: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	141, // 372: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	142, // 373: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	143, // 374: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	144, // 375: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	145, // 376: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	146, // 377: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	147, // 378: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	148, // 379: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	149, // 380: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	150, // 381: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	151, // 382: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	152, // 383: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	153, // 384: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	154, // 385: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 386: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	155, // 387: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	156, // 388: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	157, // 389: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	158, // 390: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	159, // 391: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	160, // 392: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	161, // 393: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	162, // 394: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	163, // 395: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	164, // 396: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	165, // 397: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	166, // 398: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	167, // 399: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	168, // 400: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	169, // 401: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	127, // 402: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	360, // [360:403] is the sub-list for method output_type
+	317, // [317:360] is the sub-list for method input_type
+	317, // [317:317] is the sub-list for extension type_name
+	317, // [317:317] is the sub-list for extension extendee
+	0,   // [0:317] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -16250,21 +16339,21 @@ func file_lockstep_v1_client_proto_init() {
 	file_lockstep_v1_client_proto_msgTypes[59].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[72].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[110].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[117].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[119].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[120].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Response)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[126].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[127].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[127].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[128].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -16274,7 +16363,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   178,
+			NumMessages:   179,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
