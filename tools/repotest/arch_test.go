@@ -95,6 +95,7 @@ var rules = []rule{
 		"api/...", "internal/testprobe", "internal/ratelimit", "nodes/fairshare", "transport/...",
 	}, "connections between nodes know nothing of what they carry"},
 	{"nodes/protoconv", []string{"api/...", "engine/...", "transport/..."}, "it translates between the protocol and the engine"},
+	{"nodes/schedule", []string{}, "it derives run IDs from its arguments alone"},
 	{"nodes/serve", []string{
 		"api/...", "engine/...", "internal/diagnosis", "internal/testprobe", "internal/ratelimit", "nodes/audit",
 		"nodes/backup", "nodes/fairshare", "nodes/group/expiry", "nodes/group/leadership", "nodes/group/propose",

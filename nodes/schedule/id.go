@@ -1,0 +1,75 @@
+package schedule
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+)
+
+const (
+	// maxIDAhead limits timestamp IDs, so that a wrong clock cannot use up future runs.
+	maxIDAhead = day
+	// maxTimestamp limits the cost of matching an ID. No timestamp has this many bytes.
+	maxTimestamp = 128
+)
+
+// timestamp matches a date and time, as common languages and tools print them.
+var timestamp = regexp.MustCompile(`(?i)^(?P<year>\d{4})-?(?P<month>\d\d)-?(?P<day>\d\d)[T ]` +
+	`(?P<hour>\d\d)(?::?(?P<minute>\d\d)(?::?(?P<second>\d\d(?:[.,]\d+)?))?)?` +
+	` ?(?P<utc>Z|UTC|GMT)?(?:(?P<offsetHour>[+-]\d\d)(?::?(?P<offsetMinute>\d\d))?)?` +
+	`(?: [A-Z]{3,5}| [+-]\d{2,4})?(?: m=[+-][\d.]+)?` + // Go adds the zone and the monotonic clock
+	`(?:\[[\w/+:!=-]+\])*$`) // RFC 9557 suffixes, such as [Europe/Berlin]
+
+// Normalize returns the run that a caller's ID identifies. All spellings of one instant give the
+// same run, which is also the one that Resolve returns for it. Any other ID, including a plain date,
+// is a name: Normalize neither changes nor validates it.
+//
+// now is the node's wall clock. Every error describes invalid input, and is meant for the user.
+func Normalize(id string, now time.Time) (Run, error) {
+	local, offset, ok := splitTimestamp(id)
+	if !ok {
+		return Run{ID: id}, nil
+	}
+	at, err := time.Parse(time.RFC3339, local+offset)
+	var problem string
+	switch {
+	case offset == "":
+		problem = "is a time without a time zone: append Z or an offset such as +01:00"
+	case err != nil:
+		problem = "is not a valid time: correct it"
+	case at.Unix() <= 0:
+		problem = "is not after the start of 1970: check for an unset time"
+	case at.Sub(now) > maxIDAhead:
+		problem = fmt.Sprintf("is more than a day ahead of the server's clock (%s): check both clocks", now.UTC().Format(time.RFC3339))
+	default:
+		return runAt(at), nil
+	}
+	return Run{}, fmt.Errorf("run ID %q %s, or add a prefix to make it a name", id, problem)
+}
+
+// splitTimestamp returns a timestamp's local time and its offset, if any, in RFC 3339 syntax.
+func splitTimestamp(id string) (local, offset string, ok bool) {
+	if len(id) > maxTimestamp {
+		return "", "", false
+	}
+	match := timestamp.FindStringSubmatch(strings.TrimSpace(id))
+	if match == nil {
+		return "", "", false
+	}
+	has := func(name string) bool { return match[timestamp.SubexpIndex(name)] != "" }
+	part := func(name string) string { return cmp.Or(match[timestamp.SubexpIndex(name)], "00") }
+	// In names such as 2027-01-31T02-30, the suffix is unlikely to be an offset.
+	if !has("minute") && !has("utc") && !has("offsetMinute") {
+		return "", "", false
+	}
+	switch {
+	case has("offsetHour"):
+		offset = part("offsetHour") + ":" + part("offsetMinute")
+	case has("utc"):
+		offset = "Z"
+	}
+	local = fmt.Sprintf("%s-%s-%sT%s:%s:%s", part("year"), part("month"), part("day"), part("hour"), part("minute"), part("second"))
+	return local, offset, true
+}

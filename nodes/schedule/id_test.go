@@ -1,0 +1,80 @@
+package schedule
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+var newYearSpellings = []string{
+	"2027-01-01T00:00:00Z",
+	"2027-01-01t00:00:00z",
+	"2027-01-01T00:00:00Z\n",
+	"2027-01-01T00:00:00+00:00",             // Python
+	"2026-12-31 19:00:00-05:00",             // Python's str
+	"2027-01-01T00:00:00.000Z",              // JavaScript
+	"2027-01-01T05:45:00+0545",              // strftime
+	"2027-01-01 00:00:00+00",                // PostgreSQL
+	"2027-01-01 00:00:00 UTC",               // Ruby
+	"2027-01-01T01:00+01:00[Europe/Berlin]", // Java
+	"2027-01-01T00:00:00,000000000+00:00",   // date -Ins
+	"2027-01-01T01+01:00",                   // date -Ihours
+	"20270101T000000Z",
+	"2027-01-01 01:00:00 +0100 CET m=+0.000012",
+	"2026-12-31 21:00:00 -0300 -03",
+}
+
+func TestOneInstantHasOneID(t *testing.T) {
+	for _, id := range newYearSpellings {
+		run, err := Normalize(id, newYear)
+		require.NoError(t, err)
+		assert.Equal(t, Run{ID: "2027-01-01T00:00:00Z", Time: newYear}, run, id)
+	}
+}
+
+func TestFractionsDistinguishRuns(t *testing.T) {
+	run, err := Normalize("2027-01-01T01:00:00.250+01:00", newYear)
+	require.NoError(t, err)
+	assert.Equal(t, "2027-01-01T00:00:00.25Z", run.ID)
+}
+
+func TestNamesAreUnchanged(t *testing.T) {
+	for _, id := range []string{
+		"v1", "2027-01-01", "20270101000000", "2027-01-01T02", "2027-01-01T02-15", "x2099-01-01T00:00:00Z", "2027-01-01T00:00:00Z-eu",
+	} {
+		run, err := Normalize(id, newYear)
+		require.NoError(t, err)
+		assert.Equal(t, Run{ID: id}, run)
+	}
+}
+
+func TestInvalidTimestamps(t *testing.T) {
+	for id, want := range map[string]string{
+		"2027-01-01T00:00:00":     "without a time zone",
+		"2027-01-01 00:00":        "without a time zone",
+		"2027-01-01 00:00:00 CST": "without a time zone",
+		"2026-02-30T00:00:00Z":    "not a valid time",
+		"0001-01-01T00:00:00Z":    "unset time",
+		"2027-01-02T00:00:01Z":    "more than a day ahead",
+		"9999-01-01T00:00:00Z":    "more than a day ahead",
+	} {
+		_, err := Normalize(id, newYear)
+		assert.ErrorContains(t, err, want, id)
+	}
+}
+
+func FuzzNormalize(f *testing.F) {
+	for _, id := range newYearSpellings {
+		f.Add(id)
+	}
+	f.Fuzz(func(t *testing.T, id string) {
+		run, err := Normalize(id, newYear)
+		if err != nil {
+			return
+		}
+		again, err := Normalize(run.ID, newYear)
+		require.NoError(t, err)
+		require.Equal(t, run, again)
+	})
+}

@@ -1,0 +1,131 @@
+package schedule
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+const (
+	day = 24 * time.Hour
+	// maxStartAhead and maxStartBehind limit how far a start time may be from the node's clock.
+	maxStartAhead  = 5 * time.Minute
+	maxStartBehind = day
+	// maxEarly is the largest tolerance for a job that starts before its scheduled time.
+	maxEarly = time.Minute
+	// searchDays covers the longest gap of any schedule: February 29 skips the year 2100.
+	searchDays = 8 * 366
+)
+
+// Run identifies one run of a job.
+type Run struct {
+	// ID is a name, or Time in RFC 3339 format.
+	ID string
+	// Time is the scheduled time in UTC. It is zero for a named run.
+	Time time.Time
+	// Next is the following scheduled time. Only Resolve sets it.
+	Next time.Time
+}
+
+func runAt(t time.Time) Run { return Run{ID: t.UTC().Format(time.RFC3339Nano), Time: t.UTC()} }
+
+// Resolve returns the run of a job that its scheduler launched at start: the most recent scheduled
+// time. A start may be early by a tenth of the interval, up to one minute. An empty zone means UTC.
+//
+// now is the node's wall clock. It can only cause a rejection, and never changes the result. Every
+// error describes invalid input, and is meant for the user.
+func Resolve(expression, zone string, start, now time.Time) (Run, error) {
+	c, err := parseCron(expression)
+	if err != nil {
+		return Run{}, fmt.Errorf("invalid schedule %.100q: %w", expression, err)
+	}
+	location, err := loadZone(zone)
+	if err != nil {
+		return Run{}, err
+	}
+	if err := checkStart(start, now); err != nil {
+		return Run{}, err
+	}
+	latest, next, found := c.around(start, location)
+	if found && next.Sub(start) <= min(next.Sub(latest)/10, maxEarly) {
+		latest, next, found = c.around(next, location)
+	}
+	if !found {
+		return Run{}, fmt.Errorf("schedule %.100q never fires: check its day and month", expression)
+	}
+	run := runAt(latest)
+	run.Next = next
+	return run, nil
+}
+
+func checkStart(start, now time.Time) error {
+	var problem string
+	switch {
+	case start.IsZero():
+		return errors.New("a schedule requires the job's start time")
+	case start.Sub(now) > maxStartAhead:
+		problem = fmt.Sprintf("%.0f minutes ahead of", maxStartAhead.Minutes())
+	case now.Sub(start) > maxStartBehind:
+		problem = fmt.Sprintf("%.0f hours behind", maxStartBehind.Hours())
+	default:
+		return nil
+	}
+	return fmt.Errorf("start time %s is more than %s the server's clock (%s): check both clocks, or pass the scheduled time as the run ID",
+		start.UTC().Format(time.RFC3339), problem, now.UTC().Format(time.RFC3339))
+}
+
+// around returns the last scheduled time at or before t, and the first one after t.
+func (c cron) around(t time.Time, zone *time.Location) (latest, next time.Time, found bool) {
+	consider := func(at time.Time) {
+		switch {
+		case at.After(t) && (next.IsZero() || at.Before(next)):
+			next = at
+		case !at.After(t) && at.After(latest):
+			latest = at
+		}
+	}
+	year, month, dayOfMonth := t.In(zone).Date()
+	today := time.Date(year, month, dayOfMonth, 0, 0, 0, 0, time.UTC)
+	// A transition can move a scheduled time across midnight, so both neighbors always count.
+	for _, date := range []time.Time{today.Add(-day), today, today.Add(day)} {
+		c.eachTime(date, zone, consider)
+	}
+	for days := 2; days <= searchDays && latest.IsZero(); days++ {
+		c.eachTime(today.AddDate(0, 0, -days), zone, consider)
+	}
+	for days := 2; days <= searchDays && next.IsZero(); days++ {
+		c.eachTime(today.AddDate(0, 0, days), zone, consider)
+	}
+	return latest, next, !latest.IsZero() && !next.IsZero()
+}
+
+// eachTime visits the scheduled times of a local date, which is given as midnight UTC.
+//
+// A skipped local time fires at the transition, and a repeated one only at its first occurrence.
+// Schedules for all 24 hours follow real time instead, so that they never pause for an hour.
+func (c cron) eachTime(date time.Time, zone *time.Location, visit func(time.Time)) {
+	if !c.matchesDate(date) {
+		return
+	}
+	change := transitionNear(date, zone)
+	realTime := c.hours == allHours
+	for minute := range 24 * 60 {
+		if !c.hours.has(minute/60) || !c.minutes.has(minute%60) {
+			continue
+		}
+		local := date.Add(time.Duration(minute) * time.Minute)
+		before, after := local.Add(-change.before), local.Add(-change.after)
+		occursBefore, occursAfter := before.Before(change.at), !after.Before(change.at)
+		switch {
+		case occursBefore && occursAfter && realTime:
+			visit(before)
+			visit(after)
+		case occursBefore:
+			visit(before)
+		case occursAfter:
+			visit(after)
+		case !realTime:
+			visit(change.at)
+		}
+	}
+}
