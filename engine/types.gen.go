@@ -666,6 +666,14 @@ const (
 	ReasonRoutes Reason = 41
 	// ReasonAdopted: Another caller has adopted the lease. Only the adopter can extend or release it.
 	ReasonAdopted Reason = 42
+	// ReasonAlreadyRun: The run ID has started before, so the job must not run. Rejection.run has the record.
+	ReasonAlreadyRun Reason = 43
+	// ReasonRunTooOld: The scheduled time is older than the job's history, so it may have run before.
+	ReasonRunTooOld Reason = 44
+	// ReasonRunActive: A run is still running. It cannot be deleted, and its job cannot start another run.
+	ReasonRunActive Reason = 45
+	// ReasonRunUnknown: The attempt has no record: it never started, was deleted, or was followed by another attempt.
+	ReasonRunUnknown Reason = 46
 )
 
 var reasonNames = []string{
@@ -707,4 +715,8 @@ var reasonNames = []string{
 	ReasonSpread:               "spread",
 	ReasonRoutes:               "routes",
 	ReasonAdopted:              "adopted",
+	ReasonAlreadyRun:           "already run",
+	ReasonRunTooOld:            "run too old",
+	ReasonRunActive:            "run active",
+	ReasonRunUnknown:           "run unknown",
 }

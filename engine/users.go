@@ -12,6 +12,8 @@ type Usage struct {
 	// and Rules are those that it has written.
 	Leftovers, Values, Rules uint32
 	ValueBytes               int
+	// Limiters and Runs count the rate limiters and run records that it has created.
+	Limiters, Runs uint32
 	// Memory is the part of Limits.Memory that it uses.
 	Memory int
 }

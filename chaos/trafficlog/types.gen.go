@@ -334,6 +334,7 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			EndReason:   history.EndReason(b.Rejection.GetEndReason()),
 			Cluster:     b.Rejection.GetCluster(),
 			Unconfirmed: b.Rejection.GetUnconfirmed(),
+			Run:         runOf(b.Rejection.GetRun()),
 		}
 	case *lockstepv1.NodeFrame_SessionOpened:
 		return history.Result{
@@ -422,6 +423,27 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Kind:     history.ResultDrained,
 			Number:   b.Drained.GetNumber(),
 			Position: positionOf(b.Drained.GetPosition()),
+		}
+	case *lockstepv1.NodeFrame_RateDecision:
+		return history.Result{
+			Kind:       history.ResultRateDecision,
+			Allowed:    b.RateDecision.GetAllowed(),
+			Available:  b.RateDecision.GetRemaining(),
+			RetryAfter: time.Duration(b.RateDecision.GetRetryAfterNs()),
+			Queued:     b.RateDecision.GetQueued(),
+			Position:   positionOf(b.RateDecision.GetPosition()),
+		}
+	case *lockstepv1.NodeFrame_RunStarted:
+		return history.Result{
+			Kind:     history.ResultRunStarted,
+			Run:      runOf(b.RunStarted.GetRun()),
+			Position: positionOf(b.RunStarted.GetPosition()),
+		}
+	case *lockstepv1.NodeFrame_RunFinished:
+		return history.Result{
+			Kind:     history.ResultRunFinished,
+			Run:      runOf(b.RunFinished.GetRun()),
+			Position: positionOf(b.RunFinished.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Problem:
 		return history.Result{
@@ -599,6 +621,8 @@ func quotaOf(m *lockstepv1.Quota) history.Quota {
 		Requests:      m.GetRequests(),
 		Namespace:     m.GetNamespace(),
 		PriorityBelow: m.GetPriorityBelow(),
+		Limiters:      m.GetLimiters(),
+		Runs:          m.GetRuns(),
 	}
 }
 
@@ -653,5 +677,36 @@ func copiedValueOf(m *lockstepv1.CopiedValue) history.CopiedValue {
 		Data:      string(m.GetData()),
 		Version:   m.GetVersion(),
 		Principal: m.GetPrincipal(),
+		Kind:      history.RecordKind(m.GetKind()),
+		ID:        m.GetId(),
+		Bucket:    bucketOf(m.GetBucket()),
+		Run:       runOf(m.GetRun()),
+		NonceHash: m.GetNonceHash(),
+		ExpiresIn: time.Duration(m.GetExpiresInNs()),
+		Floor:     m.GetFloor(),
+	}
+}
+
+func bucketOf(m *lockstepv1.Bucket) history.Bucket {
+	return history.Bucket{
+		Rate:     m.GetRate(),
+		Period:   time.Duration(m.GetPeriodNs()),
+		Used:     m.GetUsed(),
+		Fraction: m.GetFraction(),
+	}
+}
+
+func runOf(m *lockstepv1.Run) history.Run {
+	return history.Run{
+		Path:        m.GetPath(),
+		ID:          m.GetId(),
+		State:       history.RunState(m.GetState()),
+		Attempts:    m.GetAttempts(),
+		Token:       m.GetToken(),
+		Principal:   m.GetPrincipal(),
+		Host:        m.GetHost(),
+		StartTime:   m.GetStartTime(),
+		DurationMs:  m.GetDurationMs(),
+		RetentionMs: m.GetRetentionMs(),
 	}
 }

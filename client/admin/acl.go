@@ -99,6 +99,9 @@ type Quota struct {
 	Requests uint32 `json:"requests,omitempty"`
 	// PriorityBelow is higher than all priorities that the principal may ask for.
 	PriorityBelow uint32 `json:"priority_below,omitempty" yaml:"priority_below"`
+	// Limiters and Runs limit the rate limiters in use and the run records, also in a namespace.
+	Limiters uint32 `json:"limiters,omitempty"`
+	Runs     uint32 `json:"runs,omitempty"`
 }
 
 // RevokedCertificate revokes one certificate by its serial number, or all certificates of a principal

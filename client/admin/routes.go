@@ -18,7 +18,7 @@ import (
 //lockstep:copy wireRange(*routes.Range) *lockstepv1.Range
 //lockstep:copy drainOf(*lockstepv1.Draining) Drain
 //lockstep:copy rangeState(*lockstepv1.RangeState) RangeState Locks=-
-//lockstep:copy wireCopiedValue(*CopiedValue) *lockstepv1.CopiedValue
+//lockstep:copy wireCopiedValue(*CopiedValue) *lockstepv1.CopiedValue Kind=- Id=- Bucket=- Run=- NonceHash=- ExpiresInNs=- Floor=-
 
 // Drain describes a range that takes no new requests, because it is about to move. Number is 0 if there is no such range.
 type Drain struct {

@@ -245,6 +245,8 @@ func fromQuota(in *lockstepv1.Quota) (out Quota) {
 	out.Watches = in.GetWatches()
 	out.Requests = in.GetRequests()
 	out.PriorityBelow = in.GetPriorityBelow()
+	out.Limiters = in.GetLimiters()
+	out.Runs = in.GetRuns()
 	return out
 }
 
@@ -322,6 +324,8 @@ func toQuota(in *Quota) (out *lockstepv1.Quota) {
 	out.Requests = in.Requests
 	out.Namespace = in.Namespace
 	out.PriorityBelow = in.PriorityBelow
+	out.Limiters = in.Limiters
+	out.Runs = in.Runs
 	return out
 }
 

@@ -26,6 +26,8 @@ type Quota struct {
 	Watches, Requests uint32
 	// PriorityBelow bounds the priorities that a principal may ask for: they must be lower.
 	PriorityBelow uint32
+	// Limiters and Runs limit the rate limiters in use and the run records, also in a namespace.
+	Limiters, Runs uint32
 }
 
 // bounds returns the bounds for reading and writing.

@@ -194,6 +194,7 @@ type Result struct {
 	EndReason     EndReason      `json:"end_reason,omitzero"`
 	Cluster       string         `json:"cluster,omitzero"`
 	Unconfirmed   bool           `json:"unconfirmed,omitzero"`
+	Run           Run            `json:"run,omitzero"`
 	Session       uint64         `json:"session,omitzero"`
 	TTL           time.Duration  `json:"ttl_ns,omitzero"`
 	Grace         time.Duration  `json:"grace_ns,omitzero"`
@@ -208,6 +209,9 @@ type Result struct {
 	Time          time.Duration  `json:"time_ns,omitzero"`
 	Changed       bool           `json:"changed,omitzero"`
 	Keys          List[KeyState] `json:"keys,omitzero"`
+	Allowed       bool           `json:"allowed,omitzero"`
+	Available     uint64         `json:"available,omitzero"`
+	Queued        bool           `json:"queued,omitzero"`
 	Code          Code           `json:"code,omitzero"`
 	// Links describe the cycle, with ReasonDeadlock. Only the log has them.
 	Links List[Link] `json:"links,omitzero"`
@@ -233,7 +237,10 @@ const (
 	ResultLeased       ResultKind = 14
 	ResultKeys         ResultKind = 15
 	ResultDrained      ResultKind = 16
-	ResultProblem      ResultKind = 17
+	ResultRateDecision ResultKind = 17
+	ResultRunStarted   ResultKind = 18
+	ResultRunFinished  ResultKind = 19
+	ResultProblem      ResultKind = 20
 )
 
 var resultKindNames = names{
@@ -253,6 +260,9 @@ var resultKindNames = names{
 	ResultLeased:       "leased",
 	ResultKeys:         "keys",
 	ResultDrained:      "drained",
+	ResultRateDecision: "rate-decision",
+	ResultRunStarted:   "run-started",
+	ResultRunFinished:  "run-finished",
 	ResultProblem:      "problem",
 }
 
@@ -421,6 +431,8 @@ type Quota struct {
 	Requests      uint32 `json:"requests,omitzero"`
 	Namespace     string `json:"namespace,omitzero"`
 	PriorityBelow uint32 `json:"priority_below,omitzero"`
+	Limiters      uint32 `json:"limiters,omitzero"`
+	Runs          uint32 `json:"runs,omitzero"`
 }
 
 // RevokedCertificate is lockstep.v1.RevokedCertificate, whose comments describe the fields.
@@ -465,10 +477,39 @@ type RouteTable struct {
 
 // CopiedValue is lockstep.v1.CopiedValue, whose comments describe the fields.
 type CopiedValue struct {
-	Path      string `json:"path,omitzero"`
-	Data      string `json:"data,omitzero"`
-	Version   uint64 `json:"version,omitzero,string"`
-	Principal string `json:"principal,omitzero"`
+	Path      string        `json:"path,omitzero"`
+	Data      string        `json:"data,omitzero"`
+	Version   uint64        `json:"version,omitzero,string"`
+	Principal string        `json:"principal,omitzero"`
+	Kind      RecordKind    `json:"kind,omitzero"`
+	ID        string        `json:"id,omitzero"`
+	Bucket    Bucket        `json:"bucket,omitzero"`
+	Run       Run           `json:"run,omitzero"`
+	NonceHash string        `json:"nonce_hash,omitzero"`
+	ExpiresIn time.Duration `json:"expires_in_ns,omitzero"`
+	Floor     string        `json:"floor,omitzero"`
+}
+
+// Bucket is lockstep.v1.Bucket, whose comments describe the fields.
+type Bucket struct {
+	Rate     uint64        `json:"rate,omitzero"`
+	Period   time.Duration `json:"period_ns,omitzero"`
+	Used     uint64        `json:"used,omitzero"`
+	Fraction uint64        `json:"fraction,omitzero"`
+}
+
+// Run is lockstep.v1.Run, whose comments describe the fields.
+type Run struct {
+	Path        string   `json:"path,omitzero"`
+	ID          string   `json:"id,omitzero"`
+	State       RunState `json:"state,omitzero"`
+	Attempts    uint32   `json:"attempts,omitzero"`
+	Token       uint64   `json:"token,omitzero,string"`
+	Principal   string   `json:"principal,omitzero"`
+	Host        string   `json:"host,omitzero"`
+	StartTime   string   `json:"start_time,omitzero"`
+	DurationMs  uint64   `json:"duration_ms,omitzero"`
+	RetentionMs uint64   `json:"retention_ms,omitzero"`
 }
 
 // Change is lockstep.v1.Event, whose comments describe the fields.
@@ -628,6 +669,10 @@ const (
 	ReasonSpread               Reason = 40
 	ReasonRoutes               Reason = 41
 	ReasonAdopted              Reason = 42
+	ReasonAlreadyRun           Reason = 43
+	ReasonRunTooOld            Reason = 44
+	ReasonRunActive            Reason = 45
+	ReasonRunUnknown           Reason = 46
 )
 
 var reasonNames = names{
@@ -669,6 +714,10 @@ var reasonNames = names{
 	ReasonSpread:               "spread",
 	ReasonRoutes:               "routes",
 	ReasonAdopted:              "adopted",
+	ReasonAlreadyRun:           "already-run",
+	ReasonRunTooOld:            "run-too-old",
+	ReasonRunActive:            "run-active",
+	ReasonRunUnknown:           "run-unknown",
 }
 
 // String returns the value's word.
@@ -704,6 +753,60 @@ func (v KeyAction) MarshalText() ([]byte, error) { return keyActionNames.marshal
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (v *KeyAction) UnmarshalText(text []byte) error {
 	return keyActionNames.unmarshal((*uint8)(v), text)
+}
+
+// RecordKind is lockstep.v1.RecordKind, with the same numbers.
+type RecordKind uint8
+
+const (
+	RecordLimiter RecordKind = 1
+	RecordRun     RecordKind = 2
+	RecordFloor   RecordKind = 3
+)
+
+var recordKindNames = names{
+	RecordLimiter: "limiter",
+	RecordRun:     "run",
+	RecordFloor:   "floor",
+}
+
+// String returns the value's word.
+func (v RecordKind) String() string { return recordKindNames.print(uint8(v)) }
+
+// MarshalText implements encoding.TextMarshaler.
+func (v RecordKind) MarshalText() ([]byte, error) { return recordKindNames.marshal(uint8(v)) }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (v *RecordKind) UnmarshalText(text []byte) error {
+	return recordKindNames.unmarshal((*uint8)(v), text)
+}
+
+// RunState is lockstep.v1.RunState, with the same numbers.
+type RunState uint8
+
+const (
+	RunRunning    RunState = 1
+	RunSucceeded  RunState = 2
+	RunFailed     RunState = 3
+	RunUnfinished RunState = 4
+)
+
+var runStateNames = names{
+	RunRunning:    "running",
+	RunSucceeded:  "succeeded",
+	RunFailed:     "failed",
+	RunUnfinished: "unfinished",
+}
+
+// String returns the value's word.
+func (v RunState) String() string { return runStateNames.print(uint8(v)) }
+
+// MarshalText implements encoding.TextMarshaler.
+func (v RunState) MarshalText() ([]byte, error) { return runStateNames.marshal(uint8(v)) }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (v *RunState) UnmarshalText(text []byte) error {
+	return runStateNames.unmarshal((*uint8)(v), text)
 }
 
 // Code is lockstep.v1.Code, with the same numbers.

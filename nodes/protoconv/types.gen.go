@@ -216,6 +216,8 @@ func fromQuota(in *lockstepv1.Quota) (out authz.Quota) {
 	out.Watches = in.GetWatches()
 	out.Requests = in.GetRequests()
 	out.PriorityBelow = in.GetPriorityBelow()
+	out.Limiters = in.GetLimiters()
+	out.Runs = in.GetRuns()
 	return out
 }
 
@@ -823,6 +825,8 @@ func toQuota(in *authz.Quota) (out *lockstepv1.Quota) {
 	out.Requests = in.Requests
 	out.Namespace = in.Namespace
 	out.PriorityBelow = in.PriorityBelow
+	out.Limiters = in.Limiters
+	out.Runs = in.Runs
 	return out
 }
 
@@ -910,6 +914,8 @@ func Usage(in engine.Usage) (out *lockstepv1.Usage) {
 	out.Rules = in.Rules
 	out.Memory = uint64(in.Memory)
 	out.Leases = in.Leases
+	out.Limiters = in.Limiters
+	out.Runs = in.Runs
 	finishUsage(out, in)
 	return out
 }

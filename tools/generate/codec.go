@@ -9,14 +9,14 @@ import (
 )
 
 // frequent lists the messages that every acquire and release needs. api/lockstep/v1/frequent.go says why they get code of their
-// own. That code leaves a frame to the library if it has another message, a list except of keys, or an optional number.
+// own. That code leaves a frame to the library if it has another message, a list except of keys or limits, or an optional number.
 var frequent = []protoreflect.Name{
 	"ClientFrame", "RequestHeader", "Acquire", "Release", "NodeFrame", "Granted", "Queued", "Released", "Grant", "Position",
-	"AcquireLease", "ReleaseLease", "ChangeKeys", "KeyChange", "Keys", "KeyState",
+	"AcquireLease", "ReleaseLease", "ChangeKeys", "KeyChange", "Keys", "KeyState", "TakePermits", "RateLimit", "RateDecision",
 }
 
 func isFrequent(f protoreflect.FieldDescriptor) bool {
-	return (!f.IsList() || f.Name() == "keys") && !f.HasOptionalKeyword() &&
+	return (!f.IsList() || f.Name() == "keys" || f.Name() == "limits") && !f.HasOptionalKeyword() &&
 		(f.Message() == nil || slices.Contains(frequent, f.Message().Name()))
 }
 

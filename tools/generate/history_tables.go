@@ -66,6 +66,8 @@ var mappings = []mapping{
 	{message: "FederatedCluster"},
 	{message: "RouteTable"},
 	{message: "CopiedValue"},
+	{message: "Bucket"},
+	{message: "Run"},
 	{message: "Event", unobserved: true},
 	{message: "Deadlock", unobserved: true},
 	{message: "Deadlock.Link", unobserved: true},
@@ -78,6 +80,8 @@ var enums = []enum{
 	{of: "DeadlockScheme", numbers: true},
 	{of: "Reason", prefix: "Reason"},
 	{of: "KeyAction", prefix: "Key"},
+	{of: "RecordKind", prefix: "Record"},
+	{of: "RunState", prefix: "Run"},
 	{of: "Code", prefix: "Code"},
 	{of: "EndReason", prefix: "End"},
 	{of: "EventKind", prefix: "Change"},
@@ -99,7 +103,7 @@ var ownEnums = []string{"Operation", "Outcome", "Beat", "WatchStep", "PhaseName"
 var omitted = []string{
 	// Secrets.
 	"OpenSession.secret", "BindSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",
-	"ChangeKeys.secret",
+	"ChangeKeys.secret", "StartRunResponse.nonce",
 	// Package trafficlog joins these into Command.Hierarchy.
 	"SetRules.hierarchy", "SetRules.remove",
 	// What only one node knows, which does not follow from the log.
@@ -130,7 +134,7 @@ var renamed = map[string]string{
 	"Event": "Change", "EventKind": "ChangeKind", "SessionStateKind": "SessionState", "DeadlockScheme": "Scheme",
 	"Cancelled.Outcome": "CancelOutcome", "OUTCOME_GRANTED": "was_granted", "OUTCOME_ENDED": "was_ended", "OUTCOME_LOST": "was_lost",
 
-	"rejection": "rejected", "session_opened": "opened", "session_bound": "bound",
+	"rejection": "rejected", "session_opened": "opened", "session_bound": "bound", "RateDecision.remaining": "available",
 
 	"acknowledged_through": "acked", "seen_through": "seen", "if_version": "version", "deadlocks": "scheme",
 	"prefix": "path", "ListLocks.after": "after_path", "ListSessions.after": "after_number", "after_waiter": "after_number",
@@ -144,7 +148,7 @@ var spelled = map[string]string{
 }
 
 // initialisms has the parts of names that Go writes in capitals.
-var initialisms = map[string]string{"ttl": "TTL", "acl": "ACL", "fifo": "FIFO"}
+var initialisms = map[string]string{"ttl": "TTL", "acl": "ACL", "fifo": "FIFO", "id": "ID"}
 
 // quoted lists the numbers that are strings in JSON, because they may need all 64 bits.
 var quoted = []string{

@@ -397,7 +397,7 @@ func (x LockSearch_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LockSearch_Order.Descriptor instead.
 func (LockSearch_Order) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62, 0}
 }
 
 type SessionSearch_Order int32
@@ -453,7 +453,7 @@ func (x SessionSearch_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SessionSearch_Order.Descriptor instead.
 func (SessionSearch_Order) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65, 0}
 }
 
 type Leftover_Kind int32
@@ -508,7 +508,7 @@ func (x Leftover_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Leftover_Kind.Descriptor instead.
 func (Leftover_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89, 0}
 }
 
 type ChangeMember_Change int32
@@ -583,7 +583,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -1255,6 +1255,13 @@ type ClientFrame struct {
 	//	*ClientFrame_Drain
 	//	*ClientFrame_CopyValues
 	//	*ClientFrame_TransferRange
+	//	*ClientFrame_TakePermits
+	//	*ClientFrame_ResetLimiter
+	//	*ClientFrame_GetRun
+	//	*ClientFrame_StartRun
+	//	*ClientFrame_FinishRun
+	//	*ClientFrame_ListRuns
+	//	*ClientFrame_DeleteRun
 	Body          isClientFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1725,6 +1732,69 @@ func (x *ClientFrame) GetTransferRange() *TransferRange {
 	return nil
 }
 
+func (x *ClientFrame) GetTakePermits() *TakePermits {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_TakePermits); ok {
+			return x.TakePermits
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetResetLimiter() *ResetLimiter {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_ResetLimiter); ok {
+			return x.ResetLimiter
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetGetRun() *GetRun {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_GetRun); ok {
+			return x.GetRun
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetStartRun() *StartRun {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_StartRun); ok {
+			return x.StartRun
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetFinishRun() *FinishRun {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_FinishRun); ok {
+			return x.FinishRun
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetListRuns() *ListRuns {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_ListRuns); ok {
+			return x.ListRuns
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetDeleteRun() *DeleteRun {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_DeleteRun); ok {
+			return x.DeleteRun
+		}
+	}
+	return nil
+}
+
 type isClientFrame_Body interface {
 	isClientFrame_Body()
 }
@@ -1913,6 +1983,34 @@ type ClientFrame_TransferRange struct {
 	TransferRange *TransferRange `protobuf:"bytes,138,opt,name=transfer_range,json=transferRange,proto3,oneof"`
 }
 
+type ClientFrame_TakePermits struct {
+	TakePermits *TakePermits `protobuf:"bytes,140,opt,name=take_permits,json=takePermits,proto3,oneof"`
+}
+
+type ClientFrame_ResetLimiter struct {
+	ResetLimiter *ResetLimiter `protobuf:"bytes,141,opt,name=reset_limiter,json=resetLimiter,proto3,oneof"`
+}
+
+type ClientFrame_GetRun struct {
+	GetRun *GetRun `protobuf:"bytes,150,opt,name=get_run,json=getRun,proto3,oneof"`
+}
+
+type ClientFrame_StartRun struct {
+	StartRun *StartRun `protobuf:"bytes,151,opt,name=start_run,json=startRun,proto3,oneof"`
+}
+
+type ClientFrame_FinishRun struct {
+	FinishRun *FinishRun `protobuf:"bytes,152,opt,name=finish_run,json=finishRun,proto3,oneof"`
+}
+
+type ClientFrame_ListRuns struct {
+	ListRuns *ListRuns `protobuf:"bytes,153,opt,name=list_runs,json=listRuns,proto3,oneof"`
+}
+
+type ClientFrame_DeleteRun struct {
+	DeleteRun *DeleteRun `protobuf:"bytes,154,opt,name=delete_run,json=deleteRun,proto3,oneof"`
+}
+
 func (*ClientFrame_OpenSession) isClientFrame_Body() {}
 
 func (*ClientFrame_BindSession) isClientFrame_Body() {}
@@ -2005,6 +2103,20 @@ func (*ClientFrame_CopyValues) isClientFrame_Body() {}
 
 func (*ClientFrame_TransferRange) isClientFrame_Body() {}
 
+func (*ClientFrame_TakePermits) isClientFrame_Body() {}
+
+func (*ClientFrame_ResetLimiter) isClientFrame_Body() {}
+
+func (*ClientFrame_GetRun) isClientFrame_Body() {}
+
+func (*ClientFrame_StartRun) isClientFrame_Body() {}
+
+func (*ClientFrame_FinishRun) isClientFrame_Body() {}
+
+func (*ClientFrame_ListRuns) isClientFrame_Body() {}
+
+func (*ClientFrame_DeleteRun) isClientFrame_Body() {}
+
 // NodeFrame is the response to the request with the same id, or a part of the sequence of a session,
 // or both.
 //
@@ -2057,6 +2169,11 @@ type NodeFrame struct {
 	//	*NodeFrame_Routes
 	//	*NodeFrame_RangeState
 	//	*NodeFrame_Drained
+	//	*NodeFrame_RateDecision
+	//	*NodeFrame_RunInfo
+	//	*NodeFrame_RunStarted
+	//	*NodeFrame_RunFinished
+	//	*NodeFrame_RunList
 	Body          isNodeFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2435,6 +2552,51 @@ func (x *NodeFrame) GetDrained() *Drained {
 	return nil
 }
 
+func (x *NodeFrame) GetRateDecision() *RateDecision {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_RateDecision); ok {
+			return x.RateDecision
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetRunInfo() *GetRunResponse {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_RunInfo); ok {
+			return x.RunInfo
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetRunStarted() *StartRunResponse {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_RunStarted); ok {
+			return x.RunStarted
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetRunFinished() *FinishRunResponse {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_RunFinished); ok {
+			return x.RunFinished
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetRunList() *ListRunsResponse {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_RunList); ok {
+			return x.RunList
+		}
+	}
+	return nil
+}
+
 type isNodeFrame_Body interface {
 	isNodeFrame_Body()
 }
@@ -2582,6 +2744,26 @@ type NodeFrame_Drained struct {
 	Drained *Drained `protobuf:"bytes,132,opt,name=drained,proto3,oneof"`
 }
 
+type NodeFrame_RateDecision struct {
+	RateDecision *RateDecision `protobuf:"bytes,140,opt,name=rate_decision,json=rateDecision,proto3,oneof"`
+}
+
+type NodeFrame_RunInfo struct {
+	RunInfo *GetRunResponse `protobuf:"bytes,150,opt,name=run_info,json=runInfo,proto3,oneof"`
+}
+
+type NodeFrame_RunStarted struct {
+	RunStarted *StartRunResponse `protobuf:"bytes,151,opt,name=run_started,json=runStarted,proto3,oneof"`
+}
+
+type NodeFrame_RunFinished struct {
+	RunFinished *FinishRunResponse `protobuf:"bytes,152,opt,name=run_finished,json=runFinished,proto3,oneof"`
+}
+
+type NodeFrame_RunList struct {
+	RunList *ListRunsResponse `protobuf:"bytes,153,opt,name=run_list,json=runList,proto3,oneof"`
+}
+
 func (*NodeFrame_Problem) isNodeFrame_Body() {}
 
 func (*NodeFrame_Rejection) isNodeFrame_Body() {}
@@ -2651,6 +2833,16 @@ func (*NodeFrame_Routes) isNodeFrame_Body() {}
 func (*NodeFrame_RangeState) isNodeFrame_Body() {}
 
 func (*NodeFrame_Drained) isNodeFrame_Body() {}
+
+func (*NodeFrame_RateDecision) isNodeFrame_Body() {}
+
+func (*NodeFrame_RunInfo) isNodeFrame_Body() {}
+
+func (*NodeFrame_RunStarted) isNodeFrame_Body() {}
+
+func (*NodeFrame_RunFinished) isNodeFrame_Body() {}
+
+func (*NodeFrame_RunList) isNodeFrame_Body() {}
 
 // RequestHeader identifies a request that changes state, so that it is executed exactly once.
 type RequestHeader struct {
@@ -6445,205 +6637,6 @@ func (x *SessionEvents) GetInterrupted() bool {
 	return false
 }
 
-// Consistency of a read. If unset, the read is linearizable.
-type Consistency struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Read this node's state if the node can prove that the state is at most this old. With -1, any
-	// age is accepted.
-	StaleNs       *int64 `protobuf:"varint,1,opt,name=stale_ns,json=staleNs,proto3,oneof" json:"stale_ns,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Consistency) Reset() {
-	*x = Consistency{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Consistency) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Consistency) ProtoMessage() {}
-
-func (x *Consistency) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Consistency.ProtoReflect.Descriptor instead.
-func (*Consistency) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
-}
-
-func (x *Consistency) GetStaleNs() int64 {
-	if x != nil && x.StaleNs != nil {
-		return *x.StaleNs
-	}
-	return 0
-}
-
-type ReadInfo struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The responding node and the position of its state.
-	Node         string    `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Position     *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	Linearizable bool      `protobuf:"varint,3,opt,name=linearizable,proto3" json:"linearizable,omitempty"`
-	// With a stale read: the maximum age of the state, or -1 if it is unknown.
-	AgeNs int64 `protobuf:"varint,4,opt,name=age_ns,json=ageNs,proto3" json:"age_ns,omitempty"`
-	// Translates log times to times of day, the earliest first.
-	Clocks []*ClockMark `protobuf:"bytes,5,rep,name=clocks,proto3" json:"clocks,omitempty"`
-	// Log time of the read.
-	NowNs uint64 `protobuf:"varint,6,opt,name=now_ns,json=nowNs,proto3" json:"now_ns,omitempty"`
-	// Set in a federation, unless the read has a path other than "/" and the cluster serves all of it. The response then lacks what other
-	// clusters have. The table is that of the same state as the response.
-	Routes        *RouteTable `protobuf:"bytes,7,opt,name=routes,proto3" json:"routes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReadInfo) Reset() {
-	*x = ReadInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReadInfo) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReadInfo) ProtoMessage() {}
-
-func (x *ReadInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReadInfo.ProtoReflect.Descriptor instead.
-func (*ReadInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
-}
-
-func (x *ReadInfo) GetNode() string {
-	if x != nil {
-		return x.Node
-	}
-	return ""
-}
-
-func (x *ReadInfo) GetPosition() *Position {
-	if x != nil {
-		return x.Position
-	}
-	return nil
-}
-
-func (x *ReadInfo) GetLinearizable() bool {
-	if x != nil {
-		return x.Linearizable
-	}
-	return false
-}
-
-func (x *ReadInfo) GetAgeNs() int64 {
-	if x != nil {
-		return x.AgeNs
-	}
-	return 0
-}
-
-func (x *ReadInfo) GetClocks() []*ClockMark {
-	if x != nil {
-		return x.Clocks
-	}
-	return nil
-}
-
-func (x *ReadInfo) GetNowNs() uint64 {
-	if x != nil {
-		return x.NowNs
-	}
-	return 0
-}
-
-func (x *ReadInfo) GetRoutes() *RouteTable {
-	if x != nil {
-		return x.Routes
-	}
-	return nil
-}
-
-// ClockMark maps a log time to the leader's wall clock. Both have advanced at the same rate since then.
-type ClockMark struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	LogTimeNs uint64                 `protobuf:"varint,1,opt,name=log_time_ns,json=logTimeNs,proto3" json:"log_time_ns,omitempty"`
-	// Unix time in nanoseconds.
-	ClockNs       int64 `protobuf:"varint,2,opt,name=clock_ns,json=clockNs,proto3" json:"clock_ns,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ClockMark) Reset() {
-	*x = ClockMark{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ClockMark) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ClockMark) ProtoMessage() {}
-
-func (x *ClockMark) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ClockMark.ProtoReflect.Descriptor instead.
-func (*ClockMark) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
-}
-
-func (x *ClockMark) GetLogTimeNs() uint64 {
-	if x != nil {
-		return x.LogTimeNs
-	}
-	return 0
-}
-
-func (x *ClockMark) GetClockNs() int64 {
-	if x != nil {
-		return x.ClockNs
-	}
-	return 0
-}
-
 // GetLock reads one lock with its value. The response is LockInfo. A listing omits locks that the
 // principal may not read or that another cluster owns. GetLock rejects the request instead, with
 // REASON_FORBIDDEN or REASON_MOVED.
@@ -6657,7 +6650,7 @@ type GetLock struct {
 
 func (x *GetLock) Reset() {
 	*x = GetLock{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6669,7 +6662,7 @@ func (x *GetLock) String() string {
 func (*GetLock) ProtoMessage() {}
 
 func (x *GetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6682,7 +6675,7 @@ func (x *GetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLock.ProtoReflect.Descriptor instead.
 func (*GetLock) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetLock) GetPath() string {
@@ -6710,7 +6703,7 @@ type LockInfo struct {
 
 func (x *LockInfo) Reset() {
 	*x = LockInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6722,7 +6715,7 @@ func (x *LockInfo) String() string {
 func (*LockInfo) ProtoMessage() {}
 
 func (x *LockInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6735,7 +6728,7 @@ func (x *LockInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockInfo.ProtoReflect.Descriptor instead.
 func (*LockInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LockInfo) GetLock() *Lock {
@@ -6769,7 +6762,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6781,7 +6774,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6794,7 +6787,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -6853,7 +6846,7 @@ type LockSearch struct {
 
 func (x *LockSearch) Reset() {
 	*x = LockSearch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6865,7 +6858,7 @@ func (x *LockSearch) String() string {
 func (*LockSearch) ProtoMessage() {}
 
 func (x *LockSearch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6878,7 +6871,7 @@ func (x *LockSearch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockSearch.ProtoReflect.Descriptor instead.
 func (*LockSearch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LockSearch) GetPath() string {
@@ -6938,7 +6931,7 @@ type LockList struct {
 
 func (x *LockList) Reset() {
 	*x = LockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6950,7 +6943,7 @@ func (x *LockList) String() string {
 func (*LockList) ProtoMessage() {}
 
 func (x *LockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6963,7 +6956,7 @@ func (x *LockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockList.ProtoReflect.Descriptor instead.
 func (*LockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LockList) GetLocks() []*Lock {
@@ -7017,7 +7010,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7029,7 +7022,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7042,7 +7035,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListSessions) GetConsistency() *Consistency {
@@ -7102,7 +7095,7 @@ type SessionSearch struct {
 
 func (x *SessionSearch) Reset() {
 	*x = SessionSearch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7114,7 +7107,7 @@ func (x *SessionSearch) String() string {
 func (*SessionSearch) ProtoMessage() {}
 
 func (x *SessionSearch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7127,7 +7120,7 @@ func (x *SessionSearch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionSearch.ProtoReflect.Descriptor instead.
 func (*SessionSearch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SessionSearch) GetClient() string {
@@ -7178,7 +7171,7 @@ type SessionList struct {
 
 func (x *SessionList) Reset() {
 	*x = SessionList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7190,7 +7183,7 @@ func (x *SessionList) String() string {
 func (*SessionList) ProtoMessage() {}
 
 func (x *SessionList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7203,7 +7196,7 @@ func (x *SessionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionList.ProtoReflect.Descriptor instead.
 func (*SessionList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SessionList) GetSessions() []*SessionInfo {
@@ -7248,7 +7241,7 @@ type ListWaiters struct {
 
 func (x *ListWaiters) Reset() {
 	*x = ListWaiters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7260,7 +7253,7 @@ func (x *ListWaiters) String() string {
 func (*ListWaiters) ProtoMessage() {}
 
 func (x *ListWaiters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7273,7 +7266,7 @@ func (x *ListWaiters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaiters.ProtoReflect.Descriptor instead.
 func (*ListWaiters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListWaiters) GetPrefix() string {
@@ -7322,7 +7315,7 @@ type WaiterList struct {
 
 func (x *WaiterList) Reset() {
 	*x = WaiterList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7334,7 +7327,7 @@ func (x *WaiterList) String() string {
 func (*WaiterList) ProtoMessage() {}
 
 func (x *WaiterList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7347,7 +7340,7 @@ func (x *WaiterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterList.ProtoReflect.Descriptor instead.
 func (*WaiterList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *WaiterList) GetWaiters() []*Waiter {
@@ -7390,7 +7383,7 @@ type SetRules struct {
 
 func (x *SetRules) Reset() {
 	*x = SetRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7402,7 +7395,7 @@ func (x *SetRules) String() string {
 func (*SetRules) ProtoMessage() {}
 
 func (x *SetRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7415,7 +7408,7 @@ func (x *SetRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
 func (*SetRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SetRules) GetHeader() *RequestHeader {
@@ -7486,7 +7479,7 @@ type ListRules struct {
 
 func (x *ListRules) Reset() {
 	*x = ListRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7498,7 +7491,7 @@ func (x *ListRules) String() string {
 func (*ListRules) ProtoMessage() {}
 
 func (x *ListRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7511,7 +7504,7 @@ func (x *ListRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRules.ProtoReflect.Descriptor instead.
 func (*ListRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListRules) GetPath() string {
@@ -7538,7 +7531,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7550,7 +7543,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7563,7 +7556,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RuleList) GetRules() []*Rules {
@@ -7590,7 +7583,7 @@ type ListDeadlocks struct {
 
 func (x *ListDeadlocks) Reset() {
 	*x = ListDeadlocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7602,7 +7595,7 @@ func (x *ListDeadlocks) String() string {
 func (*ListDeadlocks) ProtoMessage() {}
 
 func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7615,7 +7608,7 @@ func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocks.ProtoReflect.Descriptor instead.
 func (*ListDeadlocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListDeadlocks) GetConsistency() *Consistency {
@@ -7635,7 +7628,7 @@ type DeadlockList struct {
 
 func (x *DeadlockList) Reset() {
 	*x = DeadlockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7647,7 +7640,7 @@ func (x *DeadlockList) String() string {
 func (*DeadlockList) ProtoMessage() {}
 
 func (x *DeadlockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7660,7 +7653,7 @@ func (x *DeadlockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockList.ProtoReflect.Descriptor instead.
 func (*DeadlockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeadlockList) GetDeadlocks() []*Deadlock {
@@ -7691,7 +7684,7 @@ type GetWaitGraph struct {
 
 func (x *GetWaitGraph) Reset() {
 	*x = GetWaitGraph{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7703,7 +7696,7 @@ func (x *GetWaitGraph) String() string {
 func (*GetWaitGraph) ProtoMessage() {}
 
 func (x *GetWaitGraph) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7716,7 +7709,7 @@ func (x *GetWaitGraph) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraph.ProtoReflect.Descriptor instead.
 func (*GetWaitGraph) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GetWaitGraph) GetPrefix() string {
@@ -7760,7 +7753,7 @@ type WaitGraph struct {
 
 func (x *WaitGraph) Reset() {
 	*x = WaitGraph{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7772,7 +7765,7 @@ func (x *WaitGraph) String() string {
 func (*WaitGraph) ProtoMessage() {}
 
 func (x *WaitGraph) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7785,7 +7778,7 @@ func (x *WaitGraph) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitGraph.ProtoReflect.Descriptor instead.
 func (*WaitGraph) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *WaitGraph) GetRoots() []*BlockingLock {
@@ -7854,7 +7847,7 @@ type BlockingLock struct {
 
 func (x *BlockingLock) Reset() {
 	*x = BlockingLock{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7866,7 +7859,7 @@ func (x *BlockingLock) String() string {
 func (*BlockingLock) ProtoMessage() {}
 
 func (x *BlockingLock) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7879,7 +7872,7 @@ func (x *BlockingLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockingLock.ProtoReflect.Descriptor instead.
 func (*BlockingLock) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *BlockingLock) GetPath() string {
@@ -7974,7 +7967,7 @@ type BlockedRequest struct {
 
 func (x *BlockedRequest) Reset() {
 	*x = BlockedRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7986,7 +7979,7 @@ func (x *BlockedRequest) String() string {
 func (*BlockedRequest) ProtoMessage() {}
 
 func (x *BlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7999,7 +7992,7 @@ func (x *BlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedRequest.ProtoReflect.Descriptor instead.
 func (*BlockedRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *BlockedRequest) GetWaiter() *Waiter {
@@ -8045,7 +8038,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8057,7 +8050,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8070,7 +8063,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Explain) GetPath() string {
@@ -8118,7 +8111,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8130,7 +8123,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8143,7 +8136,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Explanation) GetLock() *Lock {
@@ -8207,7 +8200,7 @@ type Description struct {
 
 func (x *Description) Reset() {
 	*x = Description{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8219,7 +8212,7 @@ func (x *Description) String() string {
 func (*Description) ProtoMessage() {}
 
 func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8232,7 +8225,7 @@ func (x *Description) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description.ProtoReflect.Descriptor instead.
 func (*Description) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Description) GetSummary() string {
@@ -8281,7 +8274,7 @@ type Advice struct {
 
 func (x *Advice) Reset() {
 	*x = Advice{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8293,7 +8286,7 @@ func (x *Advice) String() string {
 func (*Advice) ProtoMessage() {}
 
 func (x *Advice) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8306,7 +8299,7 @@ func (x *Advice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advice.ProtoReflect.Descriptor instead.
 func (*Advice) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Advice) GetCommand() string {
@@ -8337,7 +8330,7 @@ type ExplainedWaiter struct {
 
 func (x *ExplainedWaiter) Reset() {
 	*x = ExplainedWaiter{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8349,7 +8342,7 @@ func (x *ExplainedWaiter) String() string {
 func (*ExplainedWaiter) ProtoMessage() {}
 
 func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8362,7 +8355,7 @@ func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedWaiter.ProtoReflect.Descriptor instead.
 func (*ExplainedWaiter) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ExplainedWaiter) GetWaiter() *Waiter {
@@ -8415,7 +8408,7 @@ type Blockers struct {
 
 func (x *Blockers) Reset() {
 	*x = Blockers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8427,7 +8420,7 @@ func (x *Blockers) String() string {
 func (*Blockers) ProtoMessage() {}
 
 func (x *Blockers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8440,7 +8433,7 @@ func (x *Blockers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blockers.ProtoReflect.Descriptor instead.
 func (*Blockers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Blockers) GetPath() string {
@@ -8505,7 +8498,7 @@ type GetACL struct {
 
 func (x *GetACL) Reset() {
 	*x = GetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8517,7 +8510,7 @@ func (x *GetACL) String() string {
 func (*GetACL) ProtoMessage() {}
 
 func (x *GetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8530,7 +8523,7 @@ func (x *GetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACL.ProtoReflect.Descriptor instead.
 func (*GetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetACL) GetConsistency() *Consistency {
@@ -8571,7 +8564,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8583,7 +8576,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8596,7 +8589,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ACL) GetRules() []*AccessRule {
@@ -8682,14 +8675,17 @@ type Usage struct {
 	// The address of the machine from which most of them came, or empty if there is no such machine.
 	Busiest string `protobuf:"bytes,11,opt,name=busiest,proto3" json:"busiest,omitempty"`
 	// Leases that hold or wait.
-	Leases        uint32 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`
+	Leases uint32 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`
+	// Its rate limiters and run records.
+	Limiters      uint32 `protobuf:"varint,13,opt,name=limiters,proto3" json:"limiters,omitempty"`
+	Runs          uint32 `protobuf:"varint,14,opt,name=runs,proto3" json:"runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8701,7 +8697,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8714,7 +8710,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Usage) GetPrincipal() string {
@@ -8801,6 +8797,20 @@ func (x *Usage) GetLeases() uint32 {
 	return 0
 }
 
+func (x *Usage) GetLimiters() uint32 {
+	if x != nil {
+		return x.Limiters
+	}
+	return 0
+}
+
+func (x *Usage) GetRuns() uint32 {
+	if x != nil {
+		return x.Runs
+	}
+	return 0
+}
+
 // ListLeftovers lists what outlives the session that made it, with the principal that is charged for it. The response is
 // LeftoverList.
 type ListLeftovers struct {
@@ -8818,7 +8828,7 @@ type ListLeftovers struct {
 
 func (x *ListLeftovers) Reset() {
 	*x = ListLeftovers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8830,7 +8840,7 @@ func (x *ListLeftovers) String() string {
 func (*ListLeftovers) ProtoMessage() {}
 
 func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8843,7 +8853,7 @@ func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftovers.ProtoReflect.Descriptor instead.
 func (*ListLeftovers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListLeftovers) GetPrefix() string {
@@ -8892,7 +8902,7 @@ type LeftoverList struct {
 
 func (x *LeftoverList) Reset() {
 	*x = LeftoverList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8904,7 +8914,7 @@ func (x *LeftoverList) String() string {
 func (*LeftoverList) ProtoMessage() {}
 
 func (x *LeftoverList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8917,7 +8927,7 @@ func (x *LeftoverList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftoverList.ProtoReflect.Descriptor instead.
 func (*LeftoverList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *LeftoverList) GetLeftovers() []*Leftover {
@@ -8954,7 +8964,7 @@ type Leftover struct {
 
 func (x *Leftover) Reset() {
 	*x = Leftover{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8966,7 +8976,7 @@ func (x *Leftover) String() string {
 func (*Leftover) ProtoMessage() {}
 
 func (x *Leftover) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8979,7 +8989,7 @@ func (x *Leftover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leftover.ProtoReflect.Descriptor instead.
 func (*Leftover) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Leftover) GetPath() string {
@@ -9024,7 +9034,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9036,7 +9046,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9049,7 +9059,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AccessRule) GetPrincipal() string {
@@ -9085,17 +9095,20 @@ type Quota struct {
 	Watches uint32 `protobuf:"varint,5,opt,name=watches,proto3" json:"watches,omitempty"`
 	// Per second, at each node.
 	Requests uint32 `protobuf:"varint,6,opt,name=requests,proto3" json:"requests,omitempty"`
-	// Instead of principal. Only locks may be set then.
+	// Instead of principal. Only locks, limiters and runs may be set then.
 	Namespace string `protobuf:"bytes,7,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Requests for locks must have a lower priority.
 	PriorityBelow uint32 `protobuf:"varint,8,opt,name=priority_below,json=priorityBelow,proto3" json:"priority_below,omitempty"`
+	// Rate limiters in use, and run records.
+	Limiters      uint32 `protobuf:"varint,9,opt,name=limiters,proto3" json:"limiters,omitempty"`
+	Runs          uint32 `protobuf:"varint,10,opt,name=runs,proto3" json:"runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9107,7 +9120,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9120,7 +9133,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -9179,6 +9192,20 @@ func (x *Quota) GetPriorityBelow() uint32 {
 	return 0
 }
 
+func (x *Quota) GetLimiters() uint32 {
+	if x != nil {
+		return x.Limiters
+	}
+	return 0
+}
+
+func (x *Quota) GetRuns() uint32 {
+	if x != nil {
+		return x.Runs
+	}
+	return 0
+}
+
 // RevokedCertificate revokes one certificate by its serial number, or all certificates of a principal
 // that were issued before a time.
 type RevokedCertificate struct {
@@ -9194,7 +9221,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9206,7 +9233,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9219,7 +9246,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RevokedCertificate) GetPrincipal() string {
@@ -9266,7 +9293,7 @@ type Password struct {
 
 func (x *Password) Reset() {
 	*x = Password{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9278,7 +9305,7 @@ func (x *Password) String() string {
 func (*Password) ProtoMessage() {}
 
 func (x *Password) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9291,7 +9318,7 @@ func (x *Password) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Password.ProtoReflect.Descriptor instead.
 func (*Password) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Password) GetId() string {
@@ -9368,7 +9395,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9380,7 +9407,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9393,7 +9420,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -9440,7 +9467,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9452,7 +9479,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9465,7 +9492,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -9494,7 +9521,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9506,7 +9533,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9519,7 +9546,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -9587,7 +9614,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9599,7 +9626,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9612,7 +9639,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -9642,7 +9669,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9654,7 +9681,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9667,7 +9694,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -9738,7 +9765,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9750,7 +9777,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9763,7 +9790,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -9837,7 +9864,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9849,7 +9876,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9862,7 +9889,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -9911,7 +9938,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9923,7 +9950,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9936,7 +9963,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -9985,7 +10012,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9997,7 +10024,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10010,7 +10037,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -10050,7 +10077,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10062,7 +10089,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10075,7 +10102,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -10137,7 +10164,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10149,7 +10176,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10162,7 +10189,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 type Cluster struct {
@@ -10181,7 +10208,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10193,7 +10220,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10206,7 +10233,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Cluster) GetName() string {
@@ -10253,7 +10280,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10265,7 +10292,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10278,7 +10305,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 type Status struct {
@@ -10358,7 +10385,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10370,7 +10397,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10383,7 +10410,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Status) GetNode() string {
@@ -10697,7 +10724,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10709,7 +10736,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10722,7 +10749,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Capacity) GetName() string {
@@ -10767,7 +10794,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10779,7 +10806,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10792,7 +10819,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -10828,7 +10855,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10840,7 +10867,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10853,7 +10880,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Distance) GetNode() string {
@@ -10889,7 +10916,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10901,7 +10928,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10914,7 +10941,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -10969,7 +10996,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10981,7 +11008,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10994,7 +11021,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *CA) GetId() string {
@@ -11045,7 +11072,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11057,7 +11084,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11070,7 +11097,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -11134,7 +11161,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11146,7 +11173,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11159,7 +11186,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *BackupRequest) GetReport() bool {
@@ -11183,7 +11210,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11195,7 +11222,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11208,7 +11235,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -11280,7 +11307,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11292,7 +11319,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11305,7 +11332,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -11336,7 +11363,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11348,7 +11375,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11361,7 +11388,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -11430,7 +11457,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11442,7 +11469,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11455,7 +11482,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -11474,7 +11501,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11486,7 +11513,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11499,7 +11526,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -11518,7 +11545,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11530,7 +11557,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11543,7 +11570,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -11562,7 +11589,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11574,7 +11601,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11587,7 +11614,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -11606,7 +11633,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11618,7 +11645,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11631,7 +11658,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -11650,7 +11677,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11662,7 +11689,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11675,7 +11702,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -11698,7 +11725,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11710,7 +11737,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11723,7 +11750,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -11780,7 +11807,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11792,7 +11819,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11805,7 +11832,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -11858,7 +11885,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11870,7 +11897,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11883,7 +11910,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -11902,7 +11929,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11914,7 +11941,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11927,7 +11954,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -11946,7 +11973,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11958,7 +11985,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11971,7 +11998,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -11990,7 +12017,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12002,7 +12029,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12015,7 +12042,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -12034,7 +12061,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12046,7 +12073,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12059,7 +12086,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -12078,7 +12105,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12090,7 +12117,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12103,7 +12130,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -12122,7 +12149,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12134,7 +12161,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12147,7 +12174,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -12166,7 +12193,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12178,7 +12205,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12191,7 +12218,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -12210,7 +12237,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12222,7 +12249,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12235,7 +12262,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -12254,7 +12281,7 @@ type GetLockResponse struct {
 
 func (x *GetLockResponse) Reset() {
 	*x = GetLockResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12266,7 +12293,7 @@ func (x *GetLockResponse) String() string {
 func (*GetLockResponse) ProtoMessage() {}
 
 func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12279,7 +12306,7 @@ func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLockResponse.ProtoReflect.Descriptor instead.
 func (*GetLockResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *GetLockResponse) GetLockInfo() *LockInfo {
@@ -12298,7 +12325,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12310,7 +12337,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12323,7 +12350,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -12342,7 +12369,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12354,7 +12381,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12367,7 +12394,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -12386,7 +12413,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12398,7 +12425,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12411,7 +12438,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -12430,7 +12457,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12442,7 +12469,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12455,7 +12482,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -12474,7 +12501,7 @@ type GetWaitGraphResponse struct {
 
 func (x *GetWaitGraphResponse) Reset() {
 	*x = GetWaitGraphResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12486,7 +12513,7 @@ func (x *GetWaitGraphResponse) String() string {
 func (*GetWaitGraphResponse) ProtoMessage() {}
 
 func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12499,7 +12526,7 @@ func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
@@ -12518,7 +12545,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12530,7 +12557,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12543,7 +12570,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -12562,7 +12589,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12574,7 +12601,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12587,7 +12614,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -12606,7 +12633,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12618,7 +12645,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12631,7 +12658,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -12650,7 +12677,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12662,7 +12689,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12675,7 +12702,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
@@ -12694,7 +12721,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12706,7 +12733,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12719,7 +12746,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -12738,7 +12765,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12750,7 +12777,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12763,7 +12790,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -12782,7 +12809,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12794,7 +12821,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12807,7 +12834,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -12826,7 +12853,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12838,7 +12865,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12851,7 +12878,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -12870,7 +12897,7 @@ type GetRoutesResponse struct {
 
 func (x *GetRoutesResponse) Reset() {
 	*x = GetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12882,7 +12909,7 @@ func (x *GetRoutesResponse) String() string {
 func (*GetRoutesResponse) ProtoMessage() {}
 
 func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12895,7 +12922,7 @@ func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *GetRoutesResponse) GetRoutes() *Routes {
@@ -12914,7 +12941,7 @@ type GetRangeResponse struct {
 
 func (x *GetRangeResponse) Reset() {
 	*x = GetRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12926,7 +12953,7 @@ func (x *GetRangeResponse) String() string {
 func (*GetRangeResponse) ProtoMessage() {}
 
 func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12939,7 +12966,7 @@ func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
 func (*GetRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *GetRangeResponse) GetRangeState() *RangeState {
@@ -12958,7 +12985,7 @@ type InitRoutesResponse struct {
 
 func (x *InitRoutesResponse) Reset() {
 	*x = InitRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12970,7 +12997,7 @@ func (x *InitRoutesResponse) String() string {
 func (*InitRoutesResponse) ProtoMessage() {}
 
 func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12983,7 +13010,7 @@ func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
 func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *InitRoutesResponse) GetDone() *Done {
@@ -13002,7 +13029,7 @@ type SetClustersResponse struct {
 
 func (x *SetClustersResponse) Reset() {
 	*x = SetClustersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13014,7 +13041,7 @@ func (x *SetClustersResponse) String() string {
 func (*SetClustersResponse) ProtoMessage() {}
 
 func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13027,7 +13054,7 @@ func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
 func (*SetClustersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *SetClustersResponse) GetDone() *Done {
@@ -13046,7 +13073,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13058,7 +13085,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13071,7 +13098,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -13090,7 +13117,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13102,7 +13129,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13115,7 +13142,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -13134,7 +13161,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13146,7 +13173,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13159,7 +13186,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -13178,7 +13205,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13190,7 +13217,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13203,7 +13230,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -13222,7 +13249,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13234,7 +13261,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13247,7 +13274,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -13267,7 +13294,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13279,7 +13306,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13292,7 +13319,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -13314,7 +13341,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13326,7 +13353,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13339,7 +13366,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13368,7 +13395,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13380,7 +13407,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13393,7 +13420,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -13421,16 +13448,19 @@ func (x *Draining) GetNumber() uint64 {
 type GetRange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Range *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
-	// Asks for a page of values, after this path, instead of the summary.
-	List          bool   `protobuf:"varint,2,opt,name=list,proto3" json:"list,omitempty"`
-	After         string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	// Asks for a page of values and other records instead of the summary. It starts after the
+	// CopiedValue with this path, kind and ID.
+	List          bool       `protobuf:"varint,2,opt,name=list,proto3" json:"list,omitempty"`
+	After         string     `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	AfterKind     RecordKind `protobuf:"varint,4,opt,name=after_kind,json=afterKind,proto3,enum=lockstep.v1.RecordKind" json:"after_kind,omitempty"`
+	AfterId       string     `protobuf:"bytes,5,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13442,7 +13472,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13455,7 +13485,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -13479,6 +13509,20 @@ func (x *GetRange) GetAfter() string {
 	return ""
 }
 
+func (x *GetRange) GetAfterKind() RecordKind {
+	if x != nil {
+		return x.AfterKind
+	}
+	return RecordKind_RECORD_KIND_UNSPECIFIED
+}
+
+func (x *GetRange) GetAfterId() string {
+	if x != nil {
+		return x.AfterId
+	}
+	return ""
+}
+
 type RangeState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The cluster serves some of the range, or is unconfirmed and does not know.
@@ -13495,15 +13539,21 @@ type RangeState struct {
 	FreeLocks      uint64 `protobuf:"varint,8,opt,name=free_locks,json=freeLocks,proto3" json:"free_locks,omitempty"`
 	FreeValueBytes uint64 `protobuf:"varint,9,opt,name=free_value_bytes,json=freeValueBytes,proto3" json:"free_value_bytes,omitempty"`
 	// The page, which fits into one CopyValues.
-	Page          []*CopiedValue `protobuf:"bytes,10,rep,name=page,proto3" json:"page,omitempty"`
-	More          bool           `protobuf:"varint,11,opt,name=more,proto3" json:"more,omitempty"`
+	Page []*CopiedValue `protobuf:"bytes,10,rep,name=page,proto3" json:"page,omitempty"`
+	More bool           `protobuf:"varint,11,opt,name=more,proto3" json:"more,omitempty"`
+	// Part of the summary: the range's rate limiters and run records, and the cluster's free capacity
+	// for them. The digest covers run records, but not limiters.
+	Limiters      uint64 `protobuf:"varint,12,opt,name=limiters,proto3" json:"limiters,omitempty"`
+	Runs          uint64 `protobuf:"varint,13,opt,name=runs,proto3" json:"runs,omitempty"`
+	FreeLimiters  uint64 `protobuf:"varint,14,opt,name=free_limiters,json=freeLimiters,proto3" json:"free_limiters,omitempty"`
+	FreeRuns      uint64 `protobuf:"varint,15,opt,name=free_runs,json=freeRuns,proto3" json:"free_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13515,7 +13565,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13528,7 +13578,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -13608,6 +13658,34 @@ func (x *RangeState) GetMore() bool {
 	return false
 }
 
+func (x *RangeState) GetLimiters() uint64 {
+	if x != nil {
+		return x.Limiters
+	}
+	return 0
+}
+
+func (x *RangeState) GetRuns() uint64 {
+	if x != nil {
+		return x.Runs
+	}
+	return 0
+}
+
+func (x *RangeState) GetFreeLimiters() uint64 {
+	if x != nil {
+		return x.FreeLimiters
+	}
+	return 0
+}
+
+func (x *RangeState) GetFreeRuns() uint64 {
+	if x != nil {
+		return x.FreeRuns
+	}
+	return 0
+}
+
 // InitRoutes makes the cluster the first one of a federation, and the owner of all paths.
 type InitRoutes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13619,7 +13697,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13631,7 +13709,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13644,7 +13722,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -13673,7 +13751,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13685,7 +13763,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13698,7 +13776,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -13735,7 +13813,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13747,7 +13825,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13760,7 +13838,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -13795,7 +13873,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13807,7 +13885,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13820,7 +13898,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -13853,7 +13931,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13865,7 +13943,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13878,7 +13956,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -13926,7 +14004,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13938,7 +14016,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13951,7 +14029,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -13975,7 +14053,7 @@ type CopyValues struct {
 	Range  *Range                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
 	// The cluster rejects a lower number than it has seen for a path.
 	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
-	// At most 256, sorted by path.
+	// At most 256, sorted by kind, path and ID.
 	Values        []*CopiedValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -13983,7 +14061,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13995,7 +14073,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14008,7 +14086,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -14051,7 +14129,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14063,7 +14141,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14076,7 +14154,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -14110,7 +14188,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14122,7 +14200,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14173,7 +14251,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14185,7 +14263,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14198,7 +14276,7 @@ func (x *Description_Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description_Holder.ProtoReflect.Descriptor instead.
 func (*Description_Holder) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80, 0}
 }
 
 func (x *Description_Holder) GetGrant() *Grant {
@@ -14262,7 +14340,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14274,7 +14352,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14287,7 +14365,7 @@ func (x *Description_Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description_Request.ProtoReflect.Descriptor instead.
 func (*Description_Request) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83, 1}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80, 1}
 }
 
 func (x *Description_Request) GetWaiter() uint64 {
@@ -14324,7 +14402,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14336,7 +14414,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14349,7 +14427,7 @@ func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Node.ProtoReflect.Descriptor instead.
 func (*Cluster_Node) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105, 0}
 }
 
 func (x *Cluster_Node) GetMember() *Member {
@@ -14387,7 +14465,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14399,7 +14477,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14412,7 +14490,7 @@ func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Finding.ProtoReflect.Descriptor instead.
 func (*Cluster_Finding) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108, 1}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105, 1}
 }
 
 func (x *Cluster_Finding) GetCritical() bool {
@@ -14440,7 +14518,7 @@ var File_lockstep_v1_client_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
-	"\x18lockstep/v1/client.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xcc\x04\n" +
+	"\x18lockstep/v1/client.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\x1a\x1blockstep/v1/ratelimit.proto\x1a\x15lockstep/v1/run.proto\"\xcc\x04\n" +
 	"\x05Hello\x12+\n" +
 	"\x04kind\x18\a \x01(\x0e2\x17.lockstep.v1.Hello.KindR\x04kind\x12\x1b\n" +
 	"\tfrom_node\x18\b \x01(\tR\bfromNode\x12\x17\n" +
@@ -14510,7 +14588,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\rR\x04load\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\xd0\x15\n" +
+	"federation\"\xe6\x18\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -14572,8 +14650,17 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05drain\x18\x88\x01 \x01(\v2\x12.lockstep.v1.DrainH\x00R\x05drain\x12;\n" +
 	"\vcopy_values\x18\x89\x01 \x01(\v2\x17.lockstep.v1.CopyValuesH\x00R\n" +
 	"copyValues\x12D\n" +
-	"\x0etransfer_range\x18\x8a\x01 \x01(\v2\x1a.lockstep.v1.TransferRangeH\x00R\rtransferRangeB\x06\n" +
-	"\x04body\"\xe4\x0f\n" +
+	"\x0etransfer_range\x18\x8a\x01 \x01(\v2\x1a.lockstep.v1.TransferRangeH\x00R\rtransferRange\x12>\n" +
+	"\ftake_permits\x18\x8c\x01 \x01(\v2\x18.lockstep.v1.TakePermitsH\x00R\vtakePermits\x12A\n" +
+	"\rreset_limiter\x18\x8d\x01 \x01(\v2\x19.lockstep.v1.ResetLimiterH\x00R\fresetLimiter\x12/\n" +
+	"\aget_run\x18\x96\x01 \x01(\v2\x13.lockstep.v1.GetRunH\x00R\x06getRun\x125\n" +
+	"\tstart_run\x18\x97\x01 \x01(\v2\x15.lockstep.v1.StartRunH\x00R\bstartRun\x128\n" +
+	"\n" +
+	"finish_run\x18\x98\x01 \x01(\v2\x16.lockstep.v1.FinishRunH\x00R\tfinishRun\x125\n" +
+	"\tlist_runs\x18\x99\x01 \x01(\v2\x15.lockstep.v1.ListRunsH\x00R\blistRuns\x128\n" +
+	"\n" +
+	"delete_run\x18\x9a\x01 \x01(\v2\x16.lockstep.v1.DeleteRunH\x00R\tdeleteRunB\x06\n" +
+	"\x04body\"\xa8\x12\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -14617,7 +14704,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06routes\x18\x82\x01 \x01(\v2\x13.lockstep.v1.RoutesH\x00R\x06routes\x12;\n" +
 	"\vrange_state\x18\x83\x01 \x01(\v2\x17.lockstep.v1.RangeStateH\x00R\n" +
 	"rangeState\x121\n" +
-	"\adrained\x18\x84\x01 \x01(\v2\x14.lockstep.v1.DrainedH\x00R\adrainedB\x06\n" +
+	"\adrained\x18\x84\x01 \x01(\v2\x14.lockstep.v1.DrainedH\x00R\adrained\x12A\n" +
+	"\rrate_decision\x18\x8c\x01 \x01(\v2\x19.lockstep.v1.RateDecisionH\x00R\frateDecision\x129\n" +
+	"\brun_info\x18\x96\x01 \x01(\v2\x1b.lockstep.v1.GetRunResponseH\x00R\arunInfo\x12A\n" +
+	"\vrun_started\x18\x97\x01 \x01(\v2\x1d.lockstep.v1.StartRunResponseH\x00R\n" +
+	"runStarted\x12D\n" +
+	"\frun_finished\x18\x98\x01 \x01(\v2\x1e.lockstep.v1.FinishRunResponseH\x00R\vrunFinished\x12;\n" +
+	"\brun_list\x18\x99\x01 \x01(\v2\x1d.lockstep.v1.ListRunsResponseH\x00R\arunListB\x06\n" +
 	"\x04body\"\xb2\x01\n" +
 	"\rRequestHeader\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1a\n" +
@@ -14924,21 +15017,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rSessionEvents\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x06events\x18\x02 \x03(\v2\x12.lockstep.v1.EventR\x06events\x12 \n" +
-	"\vinterrupted\x18\x04 \x01(\bR\vinterrupted\":\n" +
-	"\vConsistency\x12\x1e\n" +
-	"\bstale_ns\x18\x01 \x01(\x03H\x00R\astaleNs\x88\x01\x01B\v\n" +
-	"\t_stale_ns\"\x84\x02\n" +
-	"\bReadInfo\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\x121\n" +
-	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\"\n" +
-	"\flinearizable\x18\x03 \x01(\bR\flinearizable\x12\x15\n" +
-	"\x06age_ns\x18\x04 \x01(\x03R\x05ageNs\x12.\n" +
-	"\x06clocks\x18\x05 \x03(\v2\x16.lockstep.v1.ClockMarkR\x06clocks\x12\x15\n" +
-	"\x06now_ns\x18\x06 \x01(\x04R\x05nowNs\x12/\n" +
-	"\x06routes\x18\a \x01(\v2\x17.lockstep.v1.RouteTableR\x06routes\"F\n" +
-	"\tClockMark\x12\x1e\n" +
-	"\vlog_time_ns\x18\x01 \x01(\x04R\tlogTimeNs\x12\x19\n" +
-	"\bclock_ns\x18\x02 \x01(\x03R\aclockNs\"Y\n" +
+	"\vinterrupted\x18\x04 \x01(\bR\vinterrupted\"Y\n" +
 	"\aGetLock\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\\\n" +
@@ -15121,7 +15200,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\boperator\x18\x06 \x01(\bR\boperator\x12)\n" +
 	"\x04info\x18\a \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12(\n" +
 	"\x05usage\x18n \x03(\v2\x12.lockstep.v1.UsageR\x05usage\x123\n" +
-	"\tpasswords\x18o \x03(\v2\x15.lockstep.v1.PasswordR\tpasswords\"\xd8\x02\n" +
+	"\tpasswords\x18o \x03(\v2\x15.lockstep.v1.PasswordR\tpasswords\"\x88\x03\n" +
 	"\x05Usage\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\rR\bsessions\x12\x14\n" +
@@ -15136,7 +15215,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x13requests_per_second\x18\n" +
 	" \x01(\x01R\x11requestsPerSecond\x12\x18\n" +
 	"\abusiest\x18\v \x01(\tR\abusiest\x12\x16\n" +
-	"\x06leases\x18\f \x01(\rR\x06leases\"\xc4\x01\n" +
+	"\x06leases\x18\f \x01(\rR\x06leases\x12\x1a\n" +
+	"\blimiters\x18\r \x01(\rR\blimiters\x12\x12\n" +
+	"\x04runs\x18\x0e \x01(\rR\x04runs\"\xc4\x01\n" +
 	"\rListLeftovers\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12:\n" +
@@ -15164,7 +15245,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"AccessRule\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12 \n" +
-	"\vpermissions\x18\x03 \x01(\rR\vpermissions\"\xec\x01\n" +
+	"\vpermissions\x18\x03 \x01(\rR\vpermissions\"\x9c\x02\n" +
 	"\x05Quota\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\rR\bsessions\x12\x14\n" +
@@ -15173,7 +15254,10 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\awatches\x18\x05 \x01(\rR\awatches\x12\x1a\n" +
 	"\brequests\x18\x06 \x01(\rR\brequests\x12\x1c\n" +
 	"\tnamespace\x18\a \x01(\tR\tnamespace\x12%\n" +
-	"\x0epriority_below\x18\b \x01(\rR\rpriorityBelow\"b\n" +
+	"\x0epriority_below\x18\b \x01(\rR\rpriorityBelow\x12\x1a\n" +
+	"\blimiters\x18\t \x01(\rR\blimiters\x12\x12\n" +
+	"\x04runs\x18\n" +
+	" \x01(\rR\x04runs\"b\n" +
 	"\x12RevokedCertificate\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x16\n" +
 	"\x06serial\x18\x02 \x01(\tR\x06serial\x12\x16\n" +
@@ -15475,11 +15559,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bDraining\x12(\n" +
 	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
-	"\x06number\x18\x03 \x01(\x04R\x06number\"^\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\"\xb1\x01\n" +
 	"\bGetRange\x12(\n" +
 	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x12\n" +
 	"\x04list\x18\x02 \x01(\bR\x04list\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\tR\x05after\"\xd3\x02\n" +
+	"\x05after\x18\x03 \x01(\tR\x05after\x126\n" +
+	"\n" +
+	"after_kind\x18\x04 \x01(\x0e2\x17.lockstep.v1.RecordKindR\tafterKind\x12\x19\n" +
+	"\bafter_id\x18\x05 \x01(\tR\aafterId\"\xc5\x03\n" +
 	"\n" +
 	"RangeState\x12\x16\n" +
 	"\x06served\x18\x01 \x01(\bR\x06served\x12\x14\n" +
@@ -15495,7 +15582,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x10free_value_bytes\x18\t \x01(\x04R\x0efreeValueBytes\x12,\n" +
 	"\x04page\x18\n" +
 	" \x03(\v2\x18.lockstep.v1.CopiedValueR\x04page\x12\x12\n" +
-	"\x04more\x18\v \x01(\bR\x04more\"`\n" +
+	"\x04more\x18\v \x01(\bR\x04more\x12\x1a\n" +
+	"\blimiters\x18\f \x01(\x04R\blimiters\x12\x12\n" +
+	"\x04runs\x18\r \x01(\x04R\x04runs\x12#\n" +
+	"\rfree_limiters\x18\x0e \x01(\x04R\ffreeLimiters\x12\x1b\n" +
+	"\tfree_runs\x18\x0f \x01(\x04R\bfreeRuns\"`\n" +
 	"\n" +
 	"InitRoutes\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x1e\n" +
@@ -15605,7 +15696,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 179)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 176)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                     // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                // 1: lockstep.v1.Hello.Kind
@@ -15675,149 +15766,161 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*WatchEvents)(nil),            // 65: lockstep.v1.WatchEvents
 	(*WatchEnded)(nil),             // 66: lockstep.v1.WatchEnded
 	(*SessionEvents)(nil),          // 67: lockstep.v1.SessionEvents
-	(*Consistency)(nil),            // 68: lockstep.v1.Consistency
-	(*ReadInfo)(nil),               // 69: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),              // 70: lockstep.v1.ClockMark
-	(*GetLock)(nil),                // 71: lockstep.v1.GetLock
-	(*LockInfo)(nil),               // 72: lockstep.v1.LockInfo
-	(*ListLocks)(nil),              // 73: lockstep.v1.ListLocks
-	(*LockSearch)(nil),             // 74: lockstep.v1.LockSearch
-	(*LockList)(nil),               // 75: lockstep.v1.LockList
-	(*ListSessions)(nil),           // 76: lockstep.v1.ListSessions
-	(*SessionSearch)(nil),          // 77: lockstep.v1.SessionSearch
-	(*SessionList)(nil),            // 78: lockstep.v1.SessionList
-	(*ListWaiters)(nil),            // 79: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),             // 80: lockstep.v1.WaiterList
-	(*SetRules)(nil),               // 81: lockstep.v1.SetRules
-	(*ListRules)(nil),              // 82: lockstep.v1.ListRules
-	(*RuleList)(nil),               // 83: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),          // 84: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),           // 85: lockstep.v1.DeadlockList
-	(*GetWaitGraph)(nil),           // 86: lockstep.v1.GetWaitGraph
-	(*WaitGraph)(nil),              // 87: lockstep.v1.WaitGraph
-	(*BlockingLock)(nil),           // 88: lockstep.v1.BlockingLock
-	(*BlockedRequest)(nil),         // 89: lockstep.v1.BlockedRequest
-	(*Explain)(nil),                // 90: lockstep.v1.Explain
-	(*Explanation)(nil),            // 91: lockstep.v1.Explanation
-	(*Description)(nil),            // 92: lockstep.v1.Description
-	(*Advice)(nil),                 // 93: lockstep.v1.Advice
-	(*ExplainedWaiter)(nil),        // 94: lockstep.v1.ExplainedWaiter
-	(*Blockers)(nil),               // 95: lockstep.v1.Blockers
-	(*GetACL)(nil),                 // 96: lockstep.v1.GetACL
-	(*ACL)(nil),                    // 97: lockstep.v1.ACL
-	(*Usage)(nil),                  // 98: lockstep.v1.Usage
-	(*ListLeftovers)(nil),          // 99: lockstep.v1.ListLeftovers
-	(*LeftoverList)(nil),           // 100: lockstep.v1.LeftoverList
-	(*Leftover)(nil),               // 101: lockstep.v1.Leftover
-	(*AccessRule)(nil),             // 102: lockstep.v1.AccessRule
-	(*Quota)(nil),                  // 103: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),     // 104: lockstep.v1.RevokedCertificate
-	(*Password)(nil),               // 105: lockstep.v1.Password
-	(*SetACL)(nil),                 // 106: lockstep.v1.SetACL
-	(*ListMembers)(nil),            // 107: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),           // 108: lockstep.v1.ChangeMember
-	(*MemberList)(nil),             // 109: lockstep.v1.MemberList
-	(*MemberInfo)(nil),             // 110: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),            // 111: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),        // 112: lockstep.v1.HistoryPosition
-	(*History)(nil),                // 113: lockstep.v1.History
-	(*HistorySource)(nil),          // 114: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),             // 115: lockstep.v1.HistoryGap
-	(*GetCluster)(nil),             // 116: lockstep.v1.GetCluster
-	(*Cluster)(nil),                // 117: lockstep.v1.Cluster
-	(*GetStatus)(nil),              // 118: lockstep.v1.GetStatus
-	(*Status)(nil),                 // 119: lockstep.v1.Status
-	(*Capacity)(nil),               // 120: lockstep.v1.Capacity
-	(*SplitBrain)(nil),             // 121: lockstep.v1.SplitBrain
-	(*Distance)(nil),               // 122: lockstep.v1.Distance
-	(*Certificates)(nil),           // 123: lockstep.v1.Certificates
-	(*CA)(nil),                     // 124: lockstep.v1.CA
-	(*ScheduledBackups)(nil),       // 125: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),          // 126: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),            // 127: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),          // 128: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),         // 129: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),    // 130: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),    // 131: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),     // 132: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil), // 133: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),     // 134: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),   // 135: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),        // 136: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),        // 137: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),         // 138: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),        // 139: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),         // 140: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),       // 141: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),       // 142: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),         // 143: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil), // 144: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),       // 145: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),      // 146: lockstep.v1.ListRulesResponse
-	(*GetLockResponse)(nil),        // 147: lockstep.v1.GetLockResponse
-	(*ListLocksResponse)(nil),      // 148: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),    // 149: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),  // 150: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),  // 151: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),   // 152: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),        // 153: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),    // 154: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),      // 155: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),     // 156: lockstep.v1.GetClusterResponse
-	(*ListMembersResponse)(nil),    // 157: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),   // 158: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),         // 159: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),         // 160: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),      // 161: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),       // 162: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),     // 163: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),    // 164: lockstep.v1.SetClustersResponse
-	(*SetRoutesResponse)(nil),      // 165: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),         // 166: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),          // 167: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),     // 168: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),  // 169: lockstep.v1.TransferRangeResponse
-	(*GetRoutes)(nil),              // 170: lockstep.v1.GetRoutes
-	(*Routes)(nil),                 // 171: lockstep.v1.Routes
-	(*Draining)(nil),               // 172: lockstep.v1.Draining
-	(*GetRange)(nil),               // 173: lockstep.v1.GetRange
-	(*RangeState)(nil),             // 174: lockstep.v1.RangeState
-	(*InitRoutes)(nil),             // 175: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),            // 176: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),              // 177: lockstep.v1.SetRoutes
-	(*Spread)(nil),                 // 178: lockstep.v1.Spread
-	(*Drain)(nil),                  // 179: lockstep.v1.Drain
-	(*Drained)(nil),                // 180: lockstep.v1.Drained
-	(*CopyValues)(nil),             // 181: lockstep.v1.CopyValues
-	(*TransferRange)(nil),          // 182: lockstep.v1.TransferRange
-	(*OpenSession_Outer)(nil),      // 183: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),     // 184: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),    // 185: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),           // 186: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),        // 187: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                 // 188: lockstep.v1.Member
-	(*Problem)(nil),                // 189: lockstep.v1.Problem
-	(*Rejection)(nil),              // 190: lockstep.v1.Rejection
-	(*Position)(nil),               // 191: lockstep.v1.Position
-	(Mode)(0),                      // 192: lockstep.v1.Mode
-	(*LockRequest)(nil),            // 193: lockstep.v1.LockRequest
-	(*Grant)(nil),                  // 194: lockstep.v1.Grant
-	(KeyAction)(0),                 // 195: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),            // 196: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                 // 197: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),            // 198: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),             // 199: lockstep.v1.RouteTable
-	(*Event)(nil),                  // 200: lockstep.v1.Event
-	(*Lock)(nil),                   // 201: lockstep.v1.Lock
-	(Policy)(0),                    // 202: lockstep.v1.Policy
-	(DeadlockScheme)(0),            // 203: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                  // 204: lockstep.v1.Rules
-	(*Deadlock)(nil),               // 205: lockstep.v1.Deadlock
-	(*LockDelay)(nil),              // 206: lockstep.v1.LockDelay
-	(*Attempts)(nil),               // 207: lockstep.v1.Attempts
-	(*Range)(nil),                  // 208: lockstep.v1.Range
-	(*CopiedValue)(nil),            // 209: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),       // 210: lockstep.v1.FederatedCluster
+	(*GetLock)(nil),                // 68: lockstep.v1.GetLock
+	(*LockInfo)(nil),               // 69: lockstep.v1.LockInfo
+	(*ListLocks)(nil),              // 70: lockstep.v1.ListLocks
+	(*LockSearch)(nil),             // 71: lockstep.v1.LockSearch
+	(*LockList)(nil),               // 72: lockstep.v1.LockList
+	(*ListSessions)(nil),           // 73: lockstep.v1.ListSessions
+	(*SessionSearch)(nil),          // 74: lockstep.v1.SessionSearch
+	(*SessionList)(nil),            // 75: lockstep.v1.SessionList
+	(*ListWaiters)(nil),            // 76: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),             // 77: lockstep.v1.WaiterList
+	(*SetRules)(nil),               // 78: lockstep.v1.SetRules
+	(*ListRules)(nil),              // 79: lockstep.v1.ListRules
+	(*RuleList)(nil),               // 80: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),          // 81: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),           // 82: lockstep.v1.DeadlockList
+	(*GetWaitGraph)(nil),           // 83: lockstep.v1.GetWaitGraph
+	(*WaitGraph)(nil),              // 84: lockstep.v1.WaitGraph
+	(*BlockingLock)(nil),           // 85: lockstep.v1.BlockingLock
+	(*BlockedRequest)(nil),         // 86: lockstep.v1.BlockedRequest
+	(*Explain)(nil),                // 87: lockstep.v1.Explain
+	(*Explanation)(nil),            // 88: lockstep.v1.Explanation
+	(*Description)(nil),            // 89: lockstep.v1.Description
+	(*Advice)(nil),                 // 90: lockstep.v1.Advice
+	(*ExplainedWaiter)(nil),        // 91: lockstep.v1.ExplainedWaiter
+	(*Blockers)(nil),               // 92: lockstep.v1.Blockers
+	(*GetACL)(nil),                 // 93: lockstep.v1.GetACL
+	(*ACL)(nil),                    // 94: lockstep.v1.ACL
+	(*Usage)(nil),                  // 95: lockstep.v1.Usage
+	(*ListLeftovers)(nil),          // 96: lockstep.v1.ListLeftovers
+	(*LeftoverList)(nil),           // 97: lockstep.v1.LeftoverList
+	(*Leftover)(nil),               // 98: lockstep.v1.Leftover
+	(*AccessRule)(nil),             // 99: lockstep.v1.AccessRule
+	(*Quota)(nil),                  // 100: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),     // 101: lockstep.v1.RevokedCertificate
+	(*Password)(nil),               // 102: lockstep.v1.Password
+	(*SetACL)(nil),                 // 103: lockstep.v1.SetACL
+	(*ListMembers)(nil),            // 104: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),           // 105: lockstep.v1.ChangeMember
+	(*MemberList)(nil),             // 106: lockstep.v1.MemberList
+	(*MemberInfo)(nil),             // 107: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),            // 108: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),        // 109: lockstep.v1.HistoryPosition
+	(*History)(nil),                // 110: lockstep.v1.History
+	(*HistorySource)(nil),          // 111: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),             // 112: lockstep.v1.HistoryGap
+	(*GetCluster)(nil),             // 113: lockstep.v1.GetCluster
+	(*Cluster)(nil),                // 114: lockstep.v1.Cluster
+	(*GetStatus)(nil),              // 115: lockstep.v1.GetStatus
+	(*Status)(nil),                 // 116: lockstep.v1.Status
+	(*Capacity)(nil),               // 117: lockstep.v1.Capacity
+	(*SplitBrain)(nil),             // 118: lockstep.v1.SplitBrain
+	(*Distance)(nil),               // 119: lockstep.v1.Distance
+	(*Certificates)(nil),           // 120: lockstep.v1.Certificates
+	(*CA)(nil),                     // 121: lockstep.v1.CA
+	(*ScheduledBackups)(nil),       // 122: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),          // 123: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),            // 124: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),          // 125: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),         // 126: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),    // 127: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),    // 128: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),     // 129: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil), // 130: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),     // 131: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),   // 132: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),        // 133: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),        // 134: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),         // 135: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),        // 136: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),         // 137: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),       // 138: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),       // 139: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),         // 140: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil), // 141: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),       // 142: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),      // 143: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),        // 144: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),      // 145: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),    // 146: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),  // 147: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),  // 148: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),   // 149: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),        // 150: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),    // 151: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),      // 152: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),     // 153: lockstep.v1.GetClusterResponse
+	(*ListMembersResponse)(nil),    // 154: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),   // 155: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),         // 156: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),         // 157: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),      // 158: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),       // 159: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),     // 160: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),    // 161: lockstep.v1.SetClustersResponse
+	(*SetRoutesResponse)(nil),      // 162: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),         // 163: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),          // 164: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),     // 165: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),  // 166: lockstep.v1.TransferRangeResponse
+	(*GetRoutes)(nil),              // 167: lockstep.v1.GetRoutes
+	(*Routes)(nil),                 // 168: lockstep.v1.Routes
+	(*Draining)(nil),               // 169: lockstep.v1.Draining
+	(*GetRange)(nil),               // 170: lockstep.v1.GetRange
+	(*RangeState)(nil),             // 171: lockstep.v1.RangeState
+	(*InitRoutes)(nil),             // 172: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),            // 173: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),              // 174: lockstep.v1.SetRoutes
+	(*Spread)(nil),                 // 175: lockstep.v1.Spread
+	(*Drain)(nil),                  // 176: lockstep.v1.Drain
+	(*Drained)(nil),                // 177: lockstep.v1.Drained
+	(*CopyValues)(nil),             // 178: lockstep.v1.CopyValues
+	(*TransferRange)(nil),          // 179: lockstep.v1.TransferRange
+	(*OpenSession_Outer)(nil),      // 180: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),     // 181: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),    // 182: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),           // 183: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),        // 184: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                 // 185: lockstep.v1.Member
+	(*Problem)(nil),                // 186: lockstep.v1.Problem
+	(*TakePermits)(nil),            // 187: lockstep.v1.TakePermits
+	(*ResetLimiter)(nil),           // 188: lockstep.v1.ResetLimiter
+	(*GetRun)(nil),                 // 189: lockstep.v1.GetRun
+	(*StartRun)(nil),               // 190: lockstep.v1.StartRun
+	(*FinishRun)(nil),              // 191: lockstep.v1.FinishRun
+	(*ListRuns)(nil),               // 192: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),              // 193: lockstep.v1.DeleteRun
+	(*Rejection)(nil),              // 194: lockstep.v1.Rejection
+	(*RateDecision)(nil),           // 195: lockstep.v1.RateDecision
+	(*GetRunResponse)(nil),         // 196: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),       // 197: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),      // 198: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),       // 199: lockstep.v1.ListRunsResponse
+	(*Position)(nil),               // 200: lockstep.v1.Position
+	(Mode)(0),                      // 201: lockstep.v1.Mode
+	(*LockRequest)(nil),            // 202: lockstep.v1.LockRequest
+	(*Grant)(nil),                  // 203: lockstep.v1.Grant
+	(KeyAction)(0),                 // 204: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),            // 205: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                 // 206: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),            // 207: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),             // 208: lockstep.v1.RouteTable
+	(*Event)(nil),                  // 209: lockstep.v1.Event
+	(*Consistency)(nil),            // 210: lockstep.v1.Consistency
+	(*Lock)(nil),                   // 211: lockstep.v1.Lock
+	(*ReadInfo)(nil),               // 212: lockstep.v1.ReadInfo
+	(Policy)(0),                    // 213: lockstep.v1.Policy
+	(DeadlockScheme)(0),            // 214: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                  // 215: lockstep.v1.Rules
+	(*Deadlock)(nil),               // 216: lockstep.v1.Deadlock
+	(*LockDelay)(nil),              // 217: lockstep.v1.LockDelay
+	(*Attempts)(nil),               // 218: lockstep.v1.Attempts
+	(*Range)(nil),                  // 219: lockstep.v1.Range
+	(RecordKind)(0),                // 220: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),            // 221: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),       // 222: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -15825,9 +15928,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	188, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	188, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	189, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	185, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	185, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	186, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -15837,397 +15940,407 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	46,  // 14: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
 	48,  // 15: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
 	51,  // 16: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
-	73,  // 17: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
-	76,  // 18: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
-	79,  // 19: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	118, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	70,  // 17: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
+	73,  // 18: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
+	76,  // 19: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
+	115, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	28,  // 21: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	29,  // 22: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
-	71,  // 23: lockstep.v1.ClientFrame.get_lock:type_name -> lockstep.v1.GetLock
-	81,  // 24: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
-	82,  // 25: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
-	84,  // 26: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
-	90,  // 27: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
-	86,  // 28: lockstep.v1.ClientFrame.get_wait_graph:type_name -> lockstep.v1.GetWaitGraph
+	68,  // 23: lockstep.v1.ClientFrame.get_lock:type_name -> lockstep.v1.GetLock
+	78,  // 24: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
+	79,  // 25: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
+	81,  // 26: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
+	87,  // 27: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
+	83,  // 28: lockstep.v1.ClientFrame.get_wait_graph:type_name -> lockstep.v1.GetWaitGraph
 	41,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
 	43,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
 	45,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
 	53,  // 32: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	107, // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	108, // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	116, // 35: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
-	111, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	106, // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	96,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	99,  // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
+	104, // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	105, // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	113, // 35: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
+	108, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	103, // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	93,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	96,  // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
 	30,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
 	31,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
 	32,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
 	33,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	34,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	38,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	170, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	173, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	175, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	176, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	177, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	178, // 51: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	179, // 52: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	181, // 53: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	182, // 54: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	189, // 55: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	190, // 56: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
-	18,  // 57: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 58: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 59: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	24,  // 60: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	25,  // 61: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	27,  // 62: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	47,  // 63: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	49,  // 64: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	52,  // 65: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	75,  // 66: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	78,  // 67: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	80,  // 68: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	119, // 69: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	72,  // 70: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
-	67,  // 71: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	83,  // 72: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	85,  // 73: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	91,  // 74: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	87,  // 75: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
-	42,  // 76: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 77: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	55,  // 78: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	109, // 79: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	117, // 80: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	113, // 81: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	97,  // 82: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	100, // 83: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	40,  // 84: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	36,  // 85: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	39,  // 86: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	171, // 87: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	174, // 88: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	180, // 89: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	191, // 90: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	183, // 91: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	191, // 92: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	191, // 93: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	16,  // 94: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	191, // 95: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 96: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	192, // 97: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	193, // 98: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	194, // 99: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	194, // 100: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	191, // 101: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	191, // 102: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 103: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	191, // 104: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 105: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	192, // 106: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 107: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	192, // 108: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	193, // 109: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	35,  // 110: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	195, // 111: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	37,  // 112: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	191, // 113: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	194, // 114: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	194, // 115: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	191, // 116: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 117: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	191, // 118: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 119: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	191, // 120: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 121: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 122: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 123: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	194, // 124: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	194, // 125: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	191, // 126: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	196, // 127: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	50,  // 128: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	197, // 129: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	198, // 130: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	191, // 131: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 132: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	194, // 133: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	194, // 134: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	191, // 135: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	54,  // 136: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	56,  // 137: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 138: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	191, // 139: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	59,  // 140: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	61,  // 141: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	58,  // 142: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	191, // 143: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	59,  // 144: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
-	64,  // 145: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	75,  // 146: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	65,  // 147: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	66,  // 148: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	63,  // 149: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	189, // 150: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	191, // 151: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	199, // 152: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	200, // 153: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	191, // 154: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 155: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	191, // 156: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	200, // 157: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	191, // 158: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	70,  // 159: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	199, // 160: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
-	68,  // 161: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	201, // 162: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	69,  // 163: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
-	68,  // 164: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	74,  // 165: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 166: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	201, // 167: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	69,  // 168: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	196, // 169: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	68,  // 170: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	77,  // 171: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 172: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	196, // 173: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	69,  // 174: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	68,  // 175: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	197, // 176: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	69,  // 177: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 178: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	202, // 179: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	203, // 180: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	68,  // 181: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	204, // 182: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	69,  // 183: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	68,  // 184: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	205, // 185: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	69,  // 186: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	68,  // 187: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	88,  // 188: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	196, // 189: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	69,  // 190: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	194, // 191: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	206, // 192: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	89,  // 193: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	207, // 194: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	197, // 195: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	88,  // 196: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	68,  // 197: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	201, // 198: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	204, // 199: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	94,  // 200: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	196, // 201: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	69,  // 202: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	92,  // 203: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	184, // 204: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	185, // 205: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	93,  // 206: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	197, // 207: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	95,  // 208: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	192, // 209: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	194, // 210: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	206, // 211: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	197, // 212: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
-	68,  // 213: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	102, // 214: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	103, // 215: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	104, // 216: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	69,  // 217: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	98,  // 218: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	105, // 219: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	68,  // 220: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	101, // 221: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	101, // 222: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	69,  // 223: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 224: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 225: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	97,  // 226: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	105, // 227: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 228: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	110, // 229: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	188, // 230: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	112, // 231: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	112, // 232: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	115, // 233: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	114, // 234: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	112, // 235: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	112, // 236: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	186, // 237: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	187, // 238: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	188, // 239: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	188, // 240: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	191, // 241: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	125, // 242: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	123, // 243: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	122, // 244: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	121, // 245: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	120, // 246: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
-	124, // 247: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	189, // 248: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 249: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 250: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 251: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 252: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 253: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 254: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 255: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 256: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	78,  // 257: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 258: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 259: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 260: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 261: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 262: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 263: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 264: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 265: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 266: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 267: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 268: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	22,  // 269: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	83,  // 270: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	72,  // 271: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	75,  // 272: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	80,  // 273: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	100, // 274: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	85,  // 275: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	87,  // 276: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	91,  // 277: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	113, // 278: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	119, // 279: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	117, // 280: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	109, // 281: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	109, // 282: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	97,  // 283: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 284: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	171, // 285: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	174, // 286: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 287: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 288: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 289: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 290: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	180, // 291: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 292: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 293: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	68,  // 294: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	199, // 295: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	172, // 296: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	208, // 297: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	208, // 298: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	201, // 299: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	209, // 300: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 301: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 302: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	210, // 303: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 304: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	199, // 305: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 306: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 307: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	208, // 308: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	191, // 309: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 310: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	208, // 311: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	209, // 312: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 313: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	194, // 314: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	188, // 315: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	119, // 316: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 317: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 318: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 319: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 320: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 321: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	76,  // 322: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	128, // 323: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 324: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 325: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 326: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 327: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 328: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 329: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 330: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 331: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 332: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	81,  // 333: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	82,  // 334: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	71,  // 335: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	73,  // 336: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	79,  // 337: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	99,  // 338: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	84,  // 339: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	86,  // 340: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	90,  // 341: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	111, // 342: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 343: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	118, // 344: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	116, // 345: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	107, // 346: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	108, // 347: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	96,  // 348: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	106, // 349: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	170, // 350: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	173, // 351: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	175, // 352: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	176, // 353: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	177, // 354: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	178, // 355: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	179, // 356: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	181, // 357: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	182, // 358: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	126, // 359: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	130, // 360: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	131, // 361: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	132, // 362: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	133, // 363: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	134, // 364: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	135, // 365: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	129, // 366: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	136, // 367: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	137, // 368: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	138, // 369: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	139, // 370: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	140, // 371: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	141, // 372: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	142, // 373: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	143, // 374: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	144, // 375: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	145, // 376: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	146, // 377: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	147, // 378: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	148, // 379: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	149, // 380: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	150, // 381: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	151, // 382: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	152, // 383: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	153, // 384: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	154, // 385: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 386: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	155, // 387: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	156, // 388: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	157, // 389: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	158, // 390: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	159, // 391: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	160, // 392: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	161, // 393: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	162, // 394: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	163, // 395: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	164, // 396: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	165, // 397: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	166, // 398: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	167, // 399: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	168, // 400: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	169, // 401: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	127, // 402: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	360, // [360:403] is the sub-list for method output_type
-	317, // [317:360] is the sub-list for method input_type
-	317, // [317:317] is the sub-list for extension type_name
-	317, // [317:317] is the sub-list for extension extendee
-	0,   // [0:317] is the sub-list for field type_name
+	167, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	170, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	172, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	173, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	174, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	175, // 51: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	176, // 52: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	178, // 53: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	179, // 54: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	187, // 55: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
+	188, // 56: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
+	189, // 57: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
+	190, // 58: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
+	191, // 59: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
+	192, // 60: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
+	193, // 61: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
+	186, // 62: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	194, // 63: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	18,  // 64: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 65: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 66: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	24,  // 67: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	25,  // 68: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	27,  // 69: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	47,  // 70: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	49,  // 71: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	52,  // 72: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	72,  // 73: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 74: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	77,  // 75: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	116, // 76: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	69,  // 77: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
+	67,  // 78: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	80,  // 79: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	82,  // 80: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 81: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	84,  // 82: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	42,  // 83: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 84: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	55,  // 85: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	106, // 86: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	114, // 87: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	110, // 88: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	94,  // 89: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	97,  // 90: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	40,  // 91: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	36,  // 92: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	39,  // 93: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	168, // 94: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	171, // 95: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	177, // 96: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	195, // 97: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
+	196, // 98: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
+	197, // 99: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
+	198, // 100: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
+	199, // 101: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
+	200, // 102: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	180, // 103: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	200, // 104: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	200, // 105: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	16,  // 106: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	200, // 107: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 108: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	201, // 109: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	202, // 110: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	203, // 111: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	203, // 112: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	200, // 113: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	200, // 114: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 115: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	200, // 116: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 117: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	201, // 118: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 119: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	201, // 120: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	202, // 121: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	35,  // 122: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	204, // 123: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	37,  // 124: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	200, // 125: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	203, // 126: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	203, // 127: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	200, // 128: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 129: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	200, // 130: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 131: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	200, // 132: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 133: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 134: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 135: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	203, // 136: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	203, // 137: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	200, // 138: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	205, // 139: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	50,  // 140: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	206, // 141: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	207, // 142: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	200, // 143: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 144: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
+	203, // 145: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	203, // 146: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	200, // 147: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	54,  // 148: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	56,  // 149: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 150: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	200, // 151: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	59,  // 152: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	61,  // 153: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	58,  // 154: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	200, // 155: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	59,  // 156: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
+	64,  // 157: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	72,  // 158: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	65,  // 159: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	66,  // 160: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	63,  // 161: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	186, // 162: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	200, // 163: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	208, // 164: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	209, // 165: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	200, // 166: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 167: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	200, // 168: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	209, // 169: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	210, // 170: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	211, // 171: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	212, // 172: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
+	210, // 173: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	71,  // 174: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 175: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	211, // 176: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	212, // 177: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	205, // 178: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	210, // 179: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	74,  // 180: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 181: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	205, // 182: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	212, // 183: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	210, // 184: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	206, // 185: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	212, // 186: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 187: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	213, // 188: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	214, // 189: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	210, // 190: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	215, // 191: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	212, // 192: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	210, // 193: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	216, // 194: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	212, // 195: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	210, // 196: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	85,  // 197: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	205, // 198: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	212, // 199: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	203, // 200: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	217, // 201: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	86,  // 202: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	218, // 203: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	206, // 204: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	85,  // 205: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	210, // 206: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	211, // 207: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	215, // 208: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	91,  // 209: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	205, // 210: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	212, // 211: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	89,  // 212: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	181, // 213: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	182, // 214: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	90,  // 215: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	206, // 216: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	92,  // 217: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
+	201, // 218: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	203, // 219: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	217, // 220: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	206, // 221: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	210, // 222: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	99,  // 223: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	100, // 224: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	101, // 225: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	212, // 226: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	95,  // 227: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	102, // 228: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	210, // 229: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	98,  // 230: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	98,  // 231: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	212, // 232: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 233: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 234: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	94,  // 235: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	102, // 236: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 237: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	107, // 238: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	185, // 239: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	109, // 240: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	109, // 241: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	112, // 242: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	111, // 243: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	109, // 244: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	109, // 245: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	183, // 246: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	184, // 247: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	185, // 248: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	185, // 249: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	200, // 250: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	122, // 251: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	120, // 252: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	119, // 253: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	118, // 254: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	117, // 255: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	121, // 256: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	186, // 257: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 258: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 259: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 260: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 261: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 262: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 263: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 264: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 265: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 266: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 267: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 268: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 269: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 270: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 271: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 272: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 273: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 274: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 275: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 276: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 277: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 278: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 279: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 280: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	72,  // 281: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 282: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 283: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	82,  // 284: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 285: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 286: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	110, // 287: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	116, // 288: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	114, // 289: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	106, // 290: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	106, // 291: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 292: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 293: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	168, // 294: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	171, // 295: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 296: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 297: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 298: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 299: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	177, // 300: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 301: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 302: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	210, // 303: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	208, // 304: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	169, // 305: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	219, // 306: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	219, // 307: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	220, // 308: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	211, // 309: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	221, // 310: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 311: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 312: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	222, // 313: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 314: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	208, // 315: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 316: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 317: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	219, // 318: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	200, // 319: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 320: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	219, // 321: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	221, // 322: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 323: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	203, // 324: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	185, // 325: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	116, // 326: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 327: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 328: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 329: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 330: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 331: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 332: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	125, // 333: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 334: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 335: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 336: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 337: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 338: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 339: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 340: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 341: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 342: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	78,  // 343: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 344: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	68,  // 345: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	70,  // 346: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 347: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 348: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	81,  // 349: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 350: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 351: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	108, // 352: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 353: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	115, // 354: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	113, // 355: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	104, // 356: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	105, // 357: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 358: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	103, // 359: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	167, // 360: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	170, // 361: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	172, // 362: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	173, // 363: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	174, // 364: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	175, // 365: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	176, // 366: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	178, // 367: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	179, // 368: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	123, // 369: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	127, // 370: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	128, // 371: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	129, // 372: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	130, // 373: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	131, // 374: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	132, // 375: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	126, // 376: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	133, // 377: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	134, // 378: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	135, // 379: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	136, // 380: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	137, // 381: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	138, // 382: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	139, // 383: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	140, // 384: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	141, // 385: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	142, // 386: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	143, // 387: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	144, // 388: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	145, // 389: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	146, // 390: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	147, // 391: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	148, // 392: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	149, // 393: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	150, // 394: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	151, // 395: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 396: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	152, // 397: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	153, // 398: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	154, // 399: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	155, // 400: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	156, // 401: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	157, // 402: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	158, // 403: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	159, // 404: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	160, // 405: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	161, // 406: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	162, // 407: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	163, // 408: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	164, // 409: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	165, // 410: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	166, // 411: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	124, // 412: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	370, // [370:413] is the sub-list for method output_type
+	327, // [327:370] is the sub-list for method input_type
+	327, // [327:327] is the sub-list for extension type_name
+	327, // [327:327] is the sub-list for extension extendee
+	0,   // [0:327] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -16236,6 +16349,8 @@ func file_lockstep_v1_client_proto_init() {
 		return
 	}
 	file_lockstep_v1_lock_proto_init()
+	file_lockstep_v1_ratelimit_proto_init()
+	file_lockstep_v1_run_proto_init()
 	file_lockstep_v1_client_proto_msgTypes[5].OneofWrappers = []any{
 		(*ClientFrame_OpenSession)(nil),
 		(*ClientFrame_BindSession)(nil),
@@ -16283,6 +16398,13 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_Drain)(nil),
 		(*ClientFrame_CopyValues)(nil),
 		(*ClientFrame_TransferRange)(nil),
+		(*ClientFrame_TakePermits)(nil),
+		(*ClientFrame_ResetLimiter)(nil),
+		(*ClientFrame_GetRun)(nil),
+		(*ClientFrame_StartRun)(nil),
+		(*ClientFrame_FinishRun)(nil),
+		(*ClientFrame_ListRuns)(nil),
+		(*ClientFrame_DeleteRun)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[6].OneofWrappers = []any{
 		(*NodeFrame_Problem)(nil),
@@ -16320,6 +16442,11 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_Routes)(nil),
 		(*NodeFrame_RangeState)(nil),
 		(*NodeFrame_Drained)(nil),
+		(*NodeFrame_RateDecision)(nil),
+		(*NodeFrame_RunInfo)(nil),
+		(*NodeFrame_RunStarted)(nil),
+		(*NodeFrame_RunFinished)(nil),
+		(*NodeFrame_RunList)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[21].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[32].OneofWrappers = []any{}
@@ -16336,24 +16463,23 @@ func file_lockstep_v1_client_proto_init() {
 		(*WatchFrame_Confirmed)(nil),
 		(*WatchFrame_Unconfirmed)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[59].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[72].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[110].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[107].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[115].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[120].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[117].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Response)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[127].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[124].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[128].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[125].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -16363,7 +16489,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   179,
+			NumMessages:   176,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

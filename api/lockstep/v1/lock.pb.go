@@ -631,6 +631,14 @@ const (
 	Reason_REASON_ROUTES Reason = 41
 	// Another caller has adopted the lease. Only the adopter can extend or release it.
 	Reason_REASON_ADOPTED Reason = 42
+	// The run ID has started before, so the job must not run. Rejection.run has the record.
+	Reason_REASON_ALREADY_RUN Reason = 43
+	// The scheduled time is older than the job's history, so it may have run before.
+	Reason_REASON_RUN_TOO_OLD Reason = 44
+	// A run is still running. It cannot be deleted, and its job cannot start another run.
+	Reason_REASON_RUN_ACTIVE Reason = 45
+	// The attempt has no record: it never started, was deleted, or was followed by another attempt.
+	Reason_REASON_RUN_UNKNOWN Reason = 46
 )
 
 // Enum value maps for Reason.
@@ -675,6 +683,10 @@ var (
 		40: "REASON_SPREAD",
 		41: "REASON_ROUTES",
 		42: "REASON_ADOPTED",
+		43: "REASON_ALREADY_RUN",
+		44: "REASON_RUN_TOO_OLD",
+		45: "REASON_RUN_ACTIVE",
+		46: "REASON_RUN_UNKNOWN",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":           0,
@@ -716,6 +728,10 @@ var (
 		"REASON_SPREAD":                40,
 		"REASON_ROUTES":                41,
 		"REASON_ADOPTED":               42,
+		"REASON_ALREADY_RUN":           43,
+		"REASON_RUN_TOO_OLD":           44,
+		"REASON_RUN_ACTIVE":            45,
+		"REASON_RUN_UNKNOWN":           46,
 	}
 )
 
@@ -899,6 +915,122 @@ func (x Code) Number() protoreflect.EnumNumber {
 // Deprecated: Use Code.Descriptor instead.
 func (Code) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{9}
+}
+
+// The kinds of records that are independent of locks.
+type RecordKind int32
+
+const (
+	RecordKind_RECORD_KIND_UNSPECIFIED RecordKind = 0
+	// A rate limiter that has permits in use, or waiters.
+	RecordKind_RECORD_KIND_LIMITER RecordKind = 1
+	// The latest attempt of a run ID.
+	RecordKind_RECORD_KIND_RUN RecordKind = 2
+	// The scheduled time up to which a job's history is incomplete.
+	RecordKind_RECORD_KIND_FLOOR RecordKind = 3
+)
+
+// Enum value maps for RecordKind.
+var (
+	RecordKind_name = map[int32]string{
+		0: "RECORD_KIND_UNSPECIFIED",
+		1: "RECORD_KIND_LIMITER",
+		2: "RECORD_KIND_RUN",
+		3: "RECORD_KIND_FLOOR",
+	}
+	RecordKind_value = map[string]int32{
+		"RECORD_KIND_UNSPECIFIED": 0,
+		"RECORD_KIND_LIMITER":     1,
+		"RECORD_KIND_RUN":         2,
+		"RECORD_KIND_FLOOR":       3,
+	}
+)
+
+func (x RecordKind) Enum() *RecordKind {
+	p := new(RecordKind)
+	*p = x
+	return p
+}
+
+func (x RecordKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RecordKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_lockstep_v1_lock_proto_enumTypes[10].Descriptor()
+}
+
+func (RecordKind) Type() protoreflect.EnumType {
+	return &file_lockstep_v1_lock_proto_enumTypes[10]
+}
+
+func (x RecordKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RecordKind.Descriptor instead.
+func (RecordKind) EnumDescriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{10}
+}
+
+// The states of a run.
+type RunState int32
+
+const (
+	RunState_RUN_STATE_UNSPECIFIED RunState = 0
+	// The run has started, and its grant still exists.
+	RunState_RUN_STATE_RUNNING RunState = 1
+	// The caller reported success.
+	RunState_RUN_STATE_SUCCEEDED RunState = 2
+	// The caller reported failure.
+	RunState_RUN_STATE_FAILED RunState = 3
+	// The exclusive grant ended before the caller reported an outcome.
+	RunState_RUN_STATE_UNFINISHED RunState = 4
+)
+
+// Enum value maps for RunState.
+var (
+	RunState_name = map[int32]string{
+		0: "RUN_STATE_UNSPECIFIED",
+		1: "RUN_STATE_RUNNING",
+		2: "RUN_STATE_SUCCEEDED",
+		3: "RUN_STATE_FAILED",
+		4: "RUN_STATE_UNFINISHED",
+	}
+	RunState_value = map[string]int32{
+		"RUN_STATE_UNSPECIFIED": 0,
+		"RUN_STATE_RUNNING":     1,
+		"RUN_STATE_SUCCEEDED":   2,
+		"RUN_STATE_FAILED":      3,
+		"RUN_STATE_UNFINISHED":  4,
+	}
+)
+
+func (x RunState) Enum() *RunState {
+	p := new(RunState)
+	*p = x
+	return p
+}
+
+func (x RunState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RunState) Descriptor() protoreflect.EnumDescriptor {
+	return file_lockstep_v1_lock_proto_enumTypes[11].Descriptor()
+}
+
+func (RunState) Type() protoreflect.EnumType {
+	return &file_lockstep_v1_lock_proto_enumTypes[11]
+}
+
+func (x RunState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RunState.Descriptor instead.
+func (RunState) EnumDescriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{11}
 }
 
 // Position is a place in the log. It consists of a Raft index and the number of the event within
@@ -2377,7 +2509,9 @@ type Rejection struct {
 	// With REASON_MOVED: the cluster that owns the path.
 	Cluster string `protobuf:"bytes,11,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// With REASON_MOVING: this cluster serves no path until an operator confirms its routes.
-	Unconfirmed   bool `protobuf:"varint,12,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	Unconfirmed bool `protobuf:"varint,12,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	// With REASON_ALREADY_RUN: the record.
+	Run           *Run `protobuf:"bytes,13,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2515,6 +2649,13 @@ func (x *Rejection) GetUnconfirmed() bool {
 		return x.Unconfirmed
 	}
 	return false
+}
+
+func (x *Rejection) GetRun() *Run {
+	if x != nil {
+		return x.Run
+	}
+	return nil
 }
 
 // Rules apply to the locks of a namespace.
@@ -2674,6 +2815,205 @@ func (x *Deadlock) GetLength() uint32 {
 	return 0
 }
 
+// Consistency of a read. If unset, the read is linearizable.
+type Consistency struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Read this node's state if the node can prove that the state is at most this old. With -1, any
+	// age is accepted.
+	StaleNs       *int64 `protobuf:"varint,1,opt,name=stale_ns,json=staleNs,proto3,oneof" json:"stale_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Consistency) Reset() {
+	*x = Consistency{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Consistency) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Consistency) ProtoMessage() {}
+
+func (x *Consistency) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Consistency.ProtoReflect.Descriptor instead.
+func (*Consistency) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Consistency) GetStaleNs() int64 {
+	if x != nil && x.StaleNs != nil {
+		return *x.StaleNs
+	}
+	return 0
+}
+
+type ReadInfo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The responding node and the position of its state.
+	Node         string    `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Position     *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	Linearizable bool      `protobuf:"varint,3,opt,name=linearizable,proto3" json:"linearizable,omitempty"`
+	// With a stale read: the maximum age of the state, or -1 if it is unknown.
+	AgeNs int64 `protobuf:"varint,4,opt,name=age_ns,json=ageNs,proto3" json:"age_ns,omitempty"`
+	// Translates log times to times of day, the earliest first.
+	Clocks []*ClockMark `protobuf:"bytes,5,rep,name=clocks,proto3" json:"clocks,omitempty"`
+	// Log time of the read.
+	NowNs uint64 `protobuf:"varint,6,opt,name=now_ns,json=nowNs,proto3" json:"now_ns,omitempty"`
+	// Set in a federation, unless the read has a path other than "/" and the cluster serves all of it. The response then lacks what other
+	// clusters have. The table is that of the same state as the response.
+	Routes        *RouteTable `protobuf:"bytes,7,opt,name=routes,proto3" json:"routes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadInfo) Reset() {
+	*x = ReadInfo{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadInfo) ProtoMessage() {}
+
+func (x *ReadInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadInfo.ProtoReflect.Descriptor instead.
+func (*ReadInfo) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ReadInfo) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReadInfo) GetPosition() *Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *ReadInfo) GetLinearizable() bool {
+	if x != nil {
+		return x.Linearizable
+	}
+	return false
+}
+
+func (x *ReadInfo) GetAgeNs() int64 {
+	if x != nil {
+		return x.AgeNs
+	}
+	return 0
+}
+
+func (x *ReadInfo) GetClocks() []*ClockMark {
+	if x != nil {
+		return x.Clocks
+	}
+	return nil
+}
+
+func (x *ReadInfo) GetNowNs() uint64 {
+	if x != nil {
+		return x.NowNs
+	}
+	return 0
+}
+
+func (x *ReadInfo) GetRoutes() *RouteTable {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+// ClockMark maps a log time to the leader's wall clock. Both have advanced at the same rate since then.
+type ClockMark struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	LogTimeNs uint64                 `protobuf:"varint,1,opt,name=log_time_ns,json=logTimeNs,proto3" json:"log_time_ns,omitempty"`
+	// Unix time in nanoseconds.
+	ClockNs       int64 `protobuf:"varint,2,opt,name=clock_ns,json=clockNs,proto3" json:"clock_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClockMark) Reset() {
+	*x = ClockMark{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClockMark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClockMark) ProtoMessage() {}
+
+func (x *ClockMark) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClockMark.ProtoReflect.Descriptor instead.
+func (*ClockMark) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ClockMark) GetLogTimeNs() uint64 {
+	if x != nil {
+		return x.LogTimeNs
+	}
+	return 0
+}
+
+func (x *ClockMark) GetClockNs() int64 {
+	if x != nil {
+		return x.ClockNs
+	}
+	return 0
+}
+
 // Member is a node of the cluster.
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2686,7 +3026,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[15]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +3038,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[15]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +3051,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Member) GetNode() string {
@@ -2750,7 +3090,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[16]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +3102,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[16]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +3115,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Problem) GetCode() Code {
@@ -2820,7 +3160,7 @@ type Range struct {
 
 func (x *Range) Reset() {
 	*x = Range{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +3172,7 @@ func (x *Range) String() string {
 func (*Range) ProtoMessage() {}
 
 func (x *Range) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +3185,7 @@ func (x *Range) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Range.ProtoReflect.Descriptor instead.
 func (*Range) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{17}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Range) GetPrefix() string {
@@ -2882,7 +3222,7 @@ type Route struct {
 
 func (x *Route) Reset() {
 	*x = Route{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[18]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +3234,7 @@ func (x *Route) String() string {
 func (*Route) ProtoMessage() {}
 
 func (x *Route) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[18]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +3247,7 @@ func (x *Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Route.ProtoReflect.Descriptor instead.
 func (*Route) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{18}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Route) GetRange() *Range {
@@ -2948,7 +3288,7 @@ type FederatedCluster struct {
 
 func (x *FederatedCluster) Reset() {
 	*x = FederatedCluster{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[19]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +3300,7 @@ func (x *FederatedCluster) String() string {
 func (*FederatedCluster) ProtoMessage() {}
 
 func (x *FederatedCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[19]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +3313,7 @@ func (x *FederatedCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FederatedCluster.ProtoReflect.Descriptor instead.
 func (*FederatedCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{19}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FederatedCluster) GetName() string {
@@ -3031,7 +3371,7 @@ type RouteTable struct {
 
 func (x *RouteTable) Reset() {
 	*x = RouteTable{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[20]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3043,7 +3383,7 @@ func (x *RouteTable) String() string {
 func (*RouteTable) ProtoMessage() {}
 
 func (x *RouteTable) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[20]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3056,7 +3396,7 @@ func (x *RouteTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteTable.ProtoReflect.Descriptor instead.
 func (*RouteTable) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{20}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RouteTable) GetFederation() string {
@@ -3101,21 +3441,35 @@ func (x *RouteTable) GetRoutes() []*Route {
 	return nil
 }
 
-// CopiedValue is a value on its way between clusters. Without data and version, it deletes the value.
+// CopiedValue is a value or another record on its way between clusters. It is identified and sorted
+// by kind, path and id. With no other field set, it deletes the record.
 type CopiedValue struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Path    string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	Data    []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	Version uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// The principal that is charged for it.
-	Principal     string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	Principal string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	// Unset for a value.
+	Kind RecordKind `protobuf:"varint,5,opt,name=kind,proto3,enum=lockstep.v1.RecordKind" json:"kind,omitempty"`
+	// A limiter's key hash, or "n" and the ID of a named run, or "t" and the ID of a scheduled run
+	// without its final "Z". Empty for values and floors.
+	Id string `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`
+	// With RECORD_KIND_LIMITER.
+	Bucket *Bucket `protobuf:"bytes,7,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	// With RECORD_KIND_RUN: the run, the hash of its nonce, and its remaining retention, or 0.
+	Run         *Run   `protobuf:"bytes,8,opt,name=run,proto3" json:"run,omitempty"`
+	NonceHash   string `protobuf:"bytes,9,opt,name=nonce_hash,json=nonceHash,proto3" json:"nonce_hash,omitempty"`
+	ExpiresInNs int64  `protobuf:"varint,10,opt,name=expires_in_ns,json=expiresInNs,proto3" json:"expires_in_ns,omitempty"`
+	// With RECORD_KIND_FLOOR: the ID of the job's newest scheduled run that was evicted or has expired.
+	Floor         string `protobuf:"bytes,11,opt,name=floor,proto3" json:"floor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CopiedValue) Reset() {
 	*x = CopiedValue{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[21]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3481,7 @@ func (x *CopiedValue) String() string {
 func (*CopiedValue) ProtoMessage() {}
 
 func (x *CopiedValue) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[21]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3494,7 @@ func (x *CopiedValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedValue.ProtoReflect.Descriptor instead.
 func (*CopiedValue) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{21}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CopiedValue) GetPath() string {
@@ -3171,6 +3525,246 @@ func (x *CopiedValue) GetPrincipal() string {
 	return ""
 }
 
+func (x *CopiedValue) GetKind() RecordKind {
+	if x != nil {
+		return x.Kind
+	}
+	return RecordKind_RECORD_KIND_UNSPECIFIED
+}
+
+func (x *CopiedValue) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *CopiedValue) GetBucket() *Bucket {
+	if x != nil {
+		return x.Bucket
+	}
+	return nil
+}
+
+func (x *CopiedValue) GetRun() *Run {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+func (x *CopiedValue) GetNonceHash() string {
+	if x != nil {
+		return x.NonceHash
+	}
+	return ""
+}
+
+func (x *CopiedValue) GetExpiresInNs() int64 {
+	if x != nil {
+		return x.ExpiresInNs
+	}
+	return 0
+}
+
+func (x *CopiedValue) GetFloor() string {
+	if x != nil {
+		return x.Floor
+	}
+	return ""
+}
+
+// Bucket is the state of a rate limiter: used + fraction/period_ns permits are in use.
+type Bucket struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rate          uint64                 `protobuf:"varint,1,opt,name=rate,proto3" json:"rate,omitempty"`
+	PeriodNs      int64                  `protobuf:"varint,2,opt,name=period_ns,json=periodNs,proto3" json:"period_ns,omitempty"`
+	Used          uint64                 `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`
+	Fraction      uint64                 `protobuf:"varint,4,opt,name=fraction,proto3" json:"fraction,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Bucket) Reset() {
+	*x = Bucket{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Bucket) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Bucket) ProtoMessage() {}
+
+func (x *Bucket) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Bucket.ProtoReflect.Descriptor instead.
+func (*Bucket) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Bucket) GetRate() uint64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *Bucket) GetPeriodNs() int64 {
+	if x != nil {
+		return x.PeriodNs
+	}
+	return 0
+}
+
+func (x *Bucket) GetUsed() uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *Bucket) GetFraction() uint64 {
+	if x != nil {
+		return x.Fraction
+	}
+	return 0
+}
+
+// Run is the latest attempt of a run ID.
+type Run struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Id    string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	State RunState               `protobuf:"varint,3,opt,name=state,proto3,enum=lockstep.v1.RunState" json:"state,omitempty"`
+	// The number of times that the ID has started.
+	Attempts uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// The fencing token of the attempt's grant.
+	Token     uint64 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
+	Principal string `protobuf:"bytes,6,opt,name=principal,proto3" json:"principal,omitempty"`
+	Host      string `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"`
+	// When the attempt started by the leader's clock, in RFC 3339. For display only.
+	StartTime string `protobuf:"bytes,8,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	// The log time from the start until the run finished or its grant ended. 0 while it is running.
+	DurationMs uint64 `protobuf:"varint,9,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
+	// As in StartRun.
+	RetentionMs   uint64 `protobuf:"varint,10,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Run) Reset() {
+	*x = Run{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Run) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Run) ProtoMessage() {}
+
+func (x *Run) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Run.ProtoReflect.Descriptor instead.
+func (*Run) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Run) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Run) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Run) GetState() RunState {
+	if x != nil {
+		return x.State
+	}
+	return RunState_RUN_STATE_UNSPECIFIED
+}
+
+func (x *Run) GetAttempts() uint32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *Run) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Run) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *Run) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Run) GetStartTime() string {
+	if x != nil {
+		return x.StartTime
+	}
+	return ""
+}
+
+func (x *Run) GetDurationMs() uint64 {
+	if x != nil {
+		return x.DurationMs
+	}
+	return 0
+}
+
+func (x *Run) GetRetentionMs() uint64 {
+	if x != nil {
+		return x.RetentionMs
+	}
+	return 0
+}
+
 type Deadlock_Link struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -3188,7 +3782,7 @@ type Deadlock_Link struct {
 
 func (x *Deadlock_Link) Reset() {
 	*x = Deadlock_Link{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[22]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3794,7 @@ func (x *Deadlock_Link) String() string {
 func (*Deadlock_Link) ProtoMessage() {}
 
 func (x *Deadlock_Link) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[22]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3406,7 +4000,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\aRevoker\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xf6\x03\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x9a\x04\n" +
 	"\tRejection\x12+\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x13.lockstep.v1.ReasonR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12*\n" +
@@ -3426,7 +4020,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"end_reason\x18\n" +
 	" \x01(\x0e2\x16.lockstep.v1.EndReasonR\tendReason\x12\x18\n" +
 	"\acluster\x18\v \x01(\tR\acluster\x12 \n" +
-	"\vunconfirmed\x18\f \x01(\bR\vunconfirmed\"\xce\x01\n" +
+	"\vunconfirmed\x18\f \x01(\bR\vunconfirmed\x12\"\n" +
+	"\x03run\x18\r \x01(\v2\x10.lockstep.v1.RunR\x03run\"\xce\x01\n" +
 	"\x05Rules\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\thierarchy\x18\x02 \x01(\bR\thierarchy\x12+\n" +
@@ -3445,7 +4040,21 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x04 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\x04R\x05token\x12\x14\n" +
-	"\x05label\x18\x06 \x01(\tR\x05label\"L\n" +
+	"\x05label\x18\x06 \x01(\tR\x05label\":\n" +
+	"\vConsistency\x12\x1e\n" +
+	"\bstale_ns\x18\x01 \x01(\x03H\x00R\astaleNs\x88\x01\x01B\v\n" +
+	"\t_stale_ns\"\x84\x02\n" +
+	"\bReadInfo\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x121\n" +
+	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\"\n" +
+	"\flinearizable\x18\x03 \x01(\bR\flinearizable\x12\x15\n" +
+	"\x06age_ns\x18\x04 \x01(\x03R\x05ageNs\x12.\n" +
+	"\x06clocks\x18\x05 \x03(\v2\x16.lockstep.v1.ClockMarkR\x06clocks\x12\x15\n" +
+	"\x06now_ns\x18\x06 \x01(\x04R\x05nowNs\x12/\n" +
+	"\x06routes\x18\a \x01(\v2\x17.lockstep.v1.RouteTableR\x06routes\"F\n" +
+	"\tClockMark\x12\x1e\n" +
+	"\vlog_time_ns\x18\x01 \x01(\x04R\tlogTimeNs\x12\x19\n" +
+	"\bclock_ns\x18\x02 \x01(\x03R\aclockNs\"L\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -3478,12 +4087,40 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\tconfirmed\x18\x03 \x01(\bR\tconfirmed\x12\x18\n" +
 	"\acounter\x18\x04 \x01(\x04R\acounter\x129\n" +
 	"\bclusters\x18\x05 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\bclusters\x12*\n" +
-	"\x06routes\x18\x06 \x03(\v2\x12.lockstep.v1.RouteR\x06routes\"m\n" +
+	"\x06routes\x18\x06 \x03(\v2\x12.lockstep.v1.RouteR\x06routes\"\xd4\x02\n" +
 	"\vCopiedValue\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1c\n" +
-	"\tprincipal\x18\x04 \x01(\tR\tprincipal*\xa7\x01\n" +
+	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12+\n" +
+	"\x04kind\x18\x05 \x01(\x0e2\x17.lockstep.v1.RecordKindR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x06 \x01(\tR\x02id\x12+\n" +
+	"\x06bucket\x18\a \x01(\v2\x13.lockstep.v1.BucketR\x06bucket\x12\"\n" +
+	"\x03run\x18\b \x01(\v2\x10.lockstep.v1.RunR\x03run\x12\x1d\n" +
+	"\n" +
+	"nonce_hash\x18\t \x01(\tR\tnonceHash\x12\"\n" +
+	"\rexpires_in_ns\x18\n" +
+	" \x01(\x03R\vexpiresInNs\x12\x14\n" +
+	"\x05floor\x18\v \x01(\tR\x05floor\"i\n" +
+	"\x06Bucket\x12\x12\n" +
+	"\x04rate\x18\x01 \x01(\x04R\x04rate\x12\x1b\n" +
+	"\tperiod_ns\x18\x02 \x01(\x03R\bperiodNs\x12\x12\n" +
+	"\x04used\x18\x03 \x01(\x04R\x04used\x12\x1a\n" +
+	"\bfraction\x18\x04 \x01(\x04R\bfraction\"\x9d\x02\n" +
+	"\x03Run\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12+\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x15.lockstep.v1.RunStateR\x05state\x12\x1a\n" +
+	"\battempts\x18\x04 \x01(\rR\battempts\x12\x14\n" +
+	"\x05token\x18\x05 \x01(\x04R\x05token\x12\x1c\n" +
+	"\tprincipal\x18\x06 \x01(\tR\tprincipal\x12\x12\n" +
+	"\x04host\x18\a \x01(\tR\x04host\x12\x1d\n" +
+	"\n" +
+	"start_time\x18\b \x01(\tR\tstartTime\x12\x1f\n" +
+	"\vduration_ms\x18\t \x01(\x04R\n" +
+	"durationMs\x12!\n" +
+	"\fretention_ms\x18\n" +
+	" \x01(\x04R\vretentionMs*\xa7\x01\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MODE_INTENT_SHARED\x10\x01\x12\x19\n" +
@@ -3559,7 +4196,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16DEADLOCK_SCHEME_DETECT\x10\x02\x12\x1c\n" +
 	"\x18DEADLOCK_SCHEME_WAIT_DIE\x10\x03\x12\x1e\n" +
 	"\x1aDEADLOCK_SCHEME_WOUND_WAIT\x10\x04\x12\x1b\n" +
-	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\x98\a\n" +
+	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\xf7\a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16REASON_SESSION_UNKNOWN\x10\x01\x12\x1a\n" +
@@ -3600,7 +4237,11 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x12REASON_CROSS_SHARD\x10'\x12\x11\n" +
 	"\rREASON_SPREAD\x10(\x12\x11\n" +
 	"\rREASON_ROUTES\x10)\x12\x12\n" +
-	"\x0eREASON_ADOPTED\x10**g\n" +
+	"\x0eREASON_ADOPTED\x10*\x12\x16\n" +
+	"\x12REASON_ALREADY_RUN\x10+\x12\x16\n" +
+	"\x12REASON_RUN_TOO_OLD\x10,\x12\x15\n" +
+	"\x11REASON_RUN_ACTIVE\x10-\x12\x16\n" +
+	"\x12REASON_RUN_UNKNOWN\x10.*g\n" +
 	"\tKeyAction\x12\x1a\n" +
 	"\x16KEY_ACTION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKEY_ACTION_PUT\x10\x01\x12\x13\n" +
@@ -3622,7 +4263,19 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x12CODE_NOT_PERMITTED\x10\v\x12\x11\n" +
 	"\rCODE_STOPPING\x10\f\x12\x12\n" +
 	"\x0eCODE_NO_MEMBER\x10\r\x12\x13\n" +
-	"\x0fCODE_MEMBERSHIP\x10\x0eB%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
+	"\x0fCODE_MEMBERSHIP\x10\x0e*n\n" +
+	"\n" +
+	"RecordKind\x12\x1b\n" +
+	"\x17RECORD_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13RECORD_KIND_LIMITER\x10\x01\x12\x13\n" +
+	"\x0fRECORD_KIND_RUN\x10\x02\x12\x15\n" +
+	"\x11RECORD_KIND_FLOOR\x10\x03*\x85\x01\n" +
+	"\bRunState\x12\x19\n" +
+	"\x15RUN_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11RUN_STATE_RUNNING\x10\x01\x12\x17\n" +
+	"\x13RUN_STATE_SUCCEEDED\x10\x02\x12\x14\n" +
+	"\x10RUN_STATE_FAILED\x10\x03\x12\x18\n" +
+	"\x14RUN_STATE_UNFINISHED\x10\x04B%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_lock_proto_rawDescOnce sync.Once
@@ -3636,8 +4289,8 @@ func file_lockstep_v1_lock_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_lock_proto_rawDescData
 }
 
-var file_lockstep_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_lockstep_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_lockstep_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
+var file_lockstep_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_lockstep_v1_lock_proto_goTypes = []any{
 	(Mode)(0),                // 0: lockstep.v1.Mode
 	(LockState)(0),           // 1: lockstep.v1.LockState
@@ -3649,73 +4302,88 @@ var file_lockstep_v1_lock_proto_goTypes = []any{
 	(Reason)(0),              // 7: lockstep.v1.Reason
 	(KeyAction)(0),           // 8: lockstep.v1.KeyAction
 	(Code)(0),                // 9: lockstep.v1.Code
-	(*Position)(nil),         // 10: lockstep.v1.Position
-	(*Grant)(nil),            // 11: lockstep.v1.Grant
-	(*LockRequest)(nil),      // 12: lockstep.v1.LockRequest
-	(*Waiter)(nil),           // 13: lockstep.v1.Waiter
-	(*LockDelay)(nil),        // 14: lockstep.v1.LockDelay
-	(*Lock)(nil),             // 15: lockstep.v1.Lock
-	(*Attempts)(nil),         // 16: lockstep.v1.Attempts
-	(*Value)(nil),            // 17: lockstep.v1.Value
-	(*SessionInfo)(nil),      // 18: lockstep.v1.SessionInfo
-	(*WaitOutcome)(nil),      // 19: lockstep.v1.WaitOutcome
-	(*Event)(nil),            // 20: lockstep.v1.Event
-	(*Revoker)(nil),          // 21: lockstep.v1.Revoker
-	(*Rejection)(nil),        // 22: lockstep.v1.Rejection
-	(*Rules)(nil),            // 23: lockstep.v1.Rules
-	(*Deadlock)(nil),         // 24: lockstep.v1.Deadlock
-	(*Member)(nil),           // 25: lockstep.v1.Member
-	(*Problem)(nil),          // 26: lockstep.v1.Problem
-	(*Range)(nil),            // 27: lockstep.v1.Range
-	(*Route)(nil),            // 28: lockstep.v1.Route
-	(*FederatedCluster)(nil), // 29: lockstep.v1.FederatedCluster
-	(*RouteTable)(nil),       // 30: lockstep.v1.RouteTable
-	(*CopiedValue)(nil),      // 31: lockstep.v1.CopiedValue
-	(*Deadlock_Link)(nil),    // 32: lockstep.v1.Deadlock.Link
+	(RecordKind)(0),          // 10: lockstep.v1.RecordKind
+	(RunState)(0),            // 11: lockstep.v1.RunState
+	(*Position)(nil),         // 12: lockstep.v1.Position
+	(*Grant)(nil),            // 13: lockstep.v1.Grant
+	(*LockRequest)(nil),      // 14: lockstep.v1.LockRequest
+	(*Waiter)(nil),           // 15: lockstep.v1.Waiter
+	(*LockDelay)(nil),        // 16: lockstep.v1.LockDelay
+	(*Lock)(nil),             // 17: lockstep.v1.Lock
+	(*Attempts)(nil),         // 18: lockstep.v1.Attempts
+	(*Value)(nil),            // 19: lockstep.v1.Value
+	(*SessionInfo)(nil),      // 20: lockstep.v1.SessionInfo
+	(*WaitOutcome)(nil),      // 21: lockstep.v1.WaitOutcome
+	(*Event)(nil),            // 22: lockstep.v1.Event
+	(*Revoker)(nil),          // 23: lockstep.v1.Revoker
+	(*Rejection)(nil),        // 24: lockstep.v1.Rejection
+	(*Rules)(nil),            // 25: lockstep.v1.Rules
+	(*Deadlock)(nil),         // 26: lockstep.v1.Deadlock
+	(*Consistency)(nil),      // 27: lockstep.v1.Consistency
+	(*ReadInfo)(nil),         // 28: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),        // 29: lockstep.v1.ClockMark
+	(*Member)(nil),           // 30: lockstep.v1.Member
+	(*Problem)(nil),          // 31: lockstep.v1.Problem
+	(*Range)(nil),            // 32: lockstep.v1.Range
+	(*Route)(nil),            // 33: lockstep.v1.Route
+	(*FederatedCluster)(nil), // 34: lockstep.v1.FederatedCluster
+	(*RouteTable)(nil),       // 35: lockstep.v1.RouteTable
+	(*CopiedValue)(nil),      // 36: lockstep.v1.CopiedValue
+	(*Bucket)(nil),           // 37: lockstep.v1.Bucket
+	(*Run)(nil),              // 38: lockstep.v1.Run
+	(*Deadlock_Link)(nil),    // 39: lockstep.v1.Deadlock.Link
 }
 var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	0,  // 0: lockstep.v1.Grant.mode:type_name -> lockstep.v1.Mode
-	10, // 1: lockstep.v1.Grant.since:type_name -> lockstep.v1.Position
+	12, // 1: lockstep.v1.Grant.since:type_name -> lockstep.v1.Position
 	0,  // 2: lockstep.v1.LockRequest.mode:type_name -> lockstep.v1.Mode
 	0,  // 3: lockstep.v1.Waiter.mode:type_name -> lockstep.v1.Mode
-	10, // 4: lockstep.v1.Waiter.since:type_name -> lockstep.v1.Position
-	12, // 5: lockstep.v1.Waiter.and:type_name -> lockstep.v1.LockRequest
+	12, // 4: lockstep.v1.Waiter.since:type_name -> lockstep.v1.Position
+	14, // 5: lockstep.v1.Waiter.and:type_name -> lockstep.v1.LockRequest
 	0,  // 6: lockstep.v1.LockDelay.mode:type_name -> lockstep.v1.Mode
 	1,  // 7: lockstep.v1.Lock.state:type_name -> lockstep.v1.LockState
-	11, // 8: lockstep.v1.Lock.holders:type_name -> lockstep.v1.Grant
-	14, // 9: lockstep.v1.Lock.lock_delays:type_name -> lockstep.v1.LockDelay
-	17, // 10: lockstep.v1.Lock.value:type_name -> lockstep.v1.Value
-	16, // 11: lockstep.v1.Lock.attempts:type_name -> lockstep.v1.Attempts
+	13, // 8: lockstep.v1.Lock.holders:type_name -> lockstep.v1.Grant
+	16, // 9: lockstep.v1.Lock.lock_delays:type_name -> lockstep.v1.LockDelay
+	19, // 10: lockstep.v1.Lock.value:type_name -> lockstep.v1.Value
+	18, // 11: lockstep.v1.Lock.attempts:type_name -> lockstep.v1.Attempts
 	2,  // 12: lockstep.v1.SessionInfo.state:type_name -> lockstep.v1.SessionStateKind
-	10, // 13: lockstep.v1.SessionInfo.opened:type_name -> lockstep.v1.Position
-	10, // 14: lockstep.v1.SessionInfo.grants_position:type_name -> lockstep.v1.Position
+	12, // 13: lockstep.v1.SessionInfo.opened:type_name -> lockstep.v1.Position
+	12, // 14: lockstep.v1.SessionInfo.grants_position:type_name -> lockstep.v1.Position
 	3,  // 15: lockstep.v1.WaitOutcome.reason:type_name -> lockstep.v1.EndReason
-	10, // 16: lockstep.v1.WaitOutcome.position:type_name -> lockstep.v1.Position
-	10, // 17: lockstep.v1.Event.position:type_name -> lockstep.v1.Position
+	12, // 16: lockstep.v1.WaitOutcome.position:type_name -> lockstep.v1.Position
+	12, // 17: lockstep.v1.Event.position:type_name -> lockstep.v1.Position
 	4,  // 18: lockstep.v1.Event.kind:type_name -> lockstep.v1.EventKind
 	0,  // 19: lockstep.v1.Event.mode:type_name -> lockstep.v1.Mode
 	3,  // 20: lockstep.v1.Event.reason:type_name -> lockstep.v1.EndReason
-	17, // 21: lockstep.v1.Event.value:type_name -> lockstep.v1.Value
-	21, // 22: lockstep.v1.Event.revoker:type_name -> lockstep.v1.Revoker
+	19, // 21: lockstep.v1.Event.value:type_name -> lockstep.v1.Value
+	23, // 22: lockstep.v1.Event.revoker:type_name -> lockstep.v1.Revoker
 	7,  // 23: lockstep.v1.Rejection.reason:type_name -> lockstep.v1.Reason
-	11, // 24: lockstep.v1.Rejection.holder:type_name -> lockstep.v1.Grant
-	10, // 25: lockstep.v1.Rejection.position:type_name -> lockstep.v1.Position
+	13, // 24: lockstep.v1.Rejection.holder:type_name -> lockstep.v1.Grant
+	12, // 25: lockstep.v1.Rejection.position:type_name -> lockstep.v1.Position
 	3,  // 26: lockstep.v1.Rejection.end_reason:type_name -> lockstep.v1.EndReason
-	5,  // 27: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
-	6,  // 28: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	10, // 29: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
-	32, // 30: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
-	9,  // 31: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
-	25, // 32: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member
-	27, // 33: lockstep.v1.Route.range:type_name -> lockstep.v1.Range
-	29, // 34: lockstep.v1.RouteTable.clusters:type_name -> lockstep.v1.FederatedCluster
-	28, // 35: lockstep.v1.RouteTable.routes:type_name -> lockstep.v1.Route
-	0,  // 36: lockstep.v1.Deadlock.Link.mode:type_name -> lockstep.v1.Mode
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	38, // 27: lockstep.v1.Rejection.run:type_name -> lockstep.v1.Run
+	5,  // 28: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
+	6,  // 29: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	12, // 30: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
+	39, // 31: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
+	12, // 32: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	29, // 33: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	35, // 34: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
+	9,  // 35: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
+	30, // 36: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member
+	32, // 37: lockstep.v1.Route.range:type_name -> lockstep.v1.Range
+	34, // 38: lockstep.v1.RouteTable.clusters:type_name -> lockstep.v1.FederatedCluster
+	33, // 39: lockstep.v1.RouteTable.routes:type_name -> lockstep.v1.Route
+	10, // 40: lockstep.v1.CopiedValue.kind:type_name -> lockstep.v1.RecordKind
+	37, // 41: lockstep.v1.CopiedValue.bucket:type_name -> lockstep.v1.Bucket
+	38, // 42: lockstep.v1.CopiedValue.run:type_name -> lockstep.v1.Run
+	11, // 43: lockstep.v1.Run.state:type_name -> lockstep.v1.RunState
+	0,  // 44: lockstep.v1.Deadlock.Link.mode:type_name -> lockstep.v1.Mode
+	45, // [45:45] is the sub-list for method output_type
+	45, // [45:45] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_lock_proto_init() }
@@ -3723,13 +4391,14 @@ func file_lockstep_v1_lock_proto_init() {
 	if File_lockstep_v1_lock_proto != nil {
 		return
 	}
+	file_lockstep_v1_lock_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_lock_proto_rawDesc), len(file_lockstep_v1_lock_proto_rawDesc)),
-			NumEnums:      10,
-			NumMessages:   23,
+			NumEnums:      12,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

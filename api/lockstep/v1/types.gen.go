@@ -35,6 +35,10 @@ func (x *ClientFrame) encode(e *encoder) {
 		begin := e.begin(994)
 		body.ChangeKeys.encode(e)
 		e.end(begin)
+	case *ClientFrame_TakePermits:
+		begin := e.begin(1122)
+		body.TakePermits.encode(e)
+		e.end(begin)
 	default:
 		e.gaveUp = true
 	}
@@ -71,6 +75,11 @@ func (x *ClientFrame) decode(d *decoder) {
 			rest, body := d.enter(x.Body != nil), &ClientFrame_ChangeKeys{new(ChangeKeys)}
 			x.Body = body
 			body.ChangeKeys.decode(d)
+			d.leave(rest)
+		case 1122:
+			rest, body := d.enter(x.Body != nil), &ClientFrame_TakePermits{new(TakePermits)}
+			x.Body = body
+			body.TakePermits.decode(d)
 			d.leave(rest)
 		default:
 			d.giveUp()
@@ -233,6 +242,10 @@ func (x *NodeFrame) encode(e *encoder) {
 		begin := e.begin(994)
 		body.Keys.encode(e)
 		e.end(begin)
+	case *NodeFrame_RateDecision:
+		begin := e.begin(1122)
+		body.RateDecision.encode(e)
+		e.end(begin)
 	default:
 		e.gaveUp = true
 	}
@@ -266,6 +279,11 @@ func (x *NodeFrame) decode(d *decoder) {
 			rest, body := d.enter(x.Body != nil), &NodeFrame_Keys{new(Keys)}
 			x.Body = body
 			body.Keys.decode(d)
+			d.leave(rest)
+		case 1122:
+			rest, body := d.enter(x.Body != nil), &NodeFrame_RateDecision{new(RateDecision)}
+			x.Body = body
+			body.RateDecision.decode(d)
 			d.leave(rest)
 		default:
 			d.giveUp()
@@ -718,6 +736,113 @@ func (x *KeyState) decode(d *decoder) {
 	}
 }
 
+func (x *TakePermits) encode(e *encoder) {
+	if x == nil || len(x.unknownFields) > 0 {
+		e.gaveUp = true
+		return
+	}
+	for _, element := range x.Limits {
+		begin := e.begin(10)
+		element.encode(e)
+		e.end(begin)
+	}
+	e.text(18, x.RequestId)
+	e.number(24, uint64(x.WaitNs))
+	e.number(32, protowire.EncodeBool(x.Withdraw))
+}
+
+func (x *TakePermits) decode(d *decoder) {
+	for len(d.rest) > 0 {
+		switch d.number() {
+		case 10:
+			rest, element := d.enter(len(x.Limits) == maxElements), new(RateLimit)
+			x.Limits = append(x.Limits, element)
+			element.decode(d)
+			d.leave(rest)
+		case 18:
+			x.RequestId = d.text()
+		case 24:
+			x.WaitNs = int64(d.number())
+		case 32:
+			x.Withdraw = d.number() != 0
+		default:
+			d.giveUp()
+		}
+	}
+}
+
+func (x *RateLimit) encode(e *encoder) {
+	if x == nil || len(x.unknownFields) > 0 {
+		e.gaveUp = true
+		return
+	}
+	e.text(10, x.Path)
+	e.data(18, x.Key)
+	e.number(24, uint64(x.Rate))
+	e.number(32, uint64(x.PeriodNs))
+	e.number(40, uint64(x.Burst))
+	e.number(48, uint64(x.Cost))
+}
+
+func (x *RateLimit) decode(d *decoder) {
+	for len(d.rest) > 0 {
+		switch d.number() {
+		case 10:
+			x.Path = d.text()
+		case 18:
+			x.Key = d.data()
+		case 24:
+			x.Rate = uint64(d.number())
+		case 32:
+			x.PeriodNs = int64(d.number())
+		case 40:
+			x.Burst = uint64(d.number())
+		case 48:
+			x.Cost = uint64(d.number())
+		default:
+			d.giveUp()
+		}
+	}
+}
+
+func (x *RateDecision) encode(e *encoder) {
+	if x == nil || len(x.unknownFields) > 0 {
+		e.gaveUp = true
+		return
+	}
+	e.number(8, protowire.EncodeBool(x.Allowed))
+	e.number(16, uint64(x.Remaining))
+	e.number(24, uint64(x.RetryAfterNs))
+	e.number(32, protowire.EncodeBool(x.Queued))
+	if x.Position != nil {
+		begin := e.begin(42)
+		x.Position.encode(e)
+		e.end(begin)
+	}
+}
+
+func (x *RateDecision) decode(d *decoder) {
+	for len(d.rest) > 0 {
+		switch d.number() {
+		case 8:
+			x.Allowed = d.number() != 0
+		case 16:
+			x.Remaining = uint64(d.number())
+		case 24:
+			x.RetryAfterNs = int64(d.number())
+		case 32:
+			x.Queued = d.number() != 0
+		case 42:
+			rest := d.enter(x.Position != nil)
+			x.Position = new(Position)
+			x.Position.decode(d)
+			d.leave(rest)
+		default:
+			d.giveUp()
+		}
+	}
+}
+
 // BodyName returns the name of the field that is the body, or "" if there is none.
 func (x *ClientFrame) BodyName() protoreflect.Name {
 	switch x.GetBody().(type) {
@@ -813,6 +938,20 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "copy_values"
 	case *ClientFrame_TransferRange:
 		return "transfer_range"
+	case *ClientFrame_TakePermits:
+		return "take_permits"
+	case *ClientFrame_ResetLimiter:
+		return "reset_limiter"
+	case *ClientFrame_GetRun:
+		return "get_run"
+	case *ClientFrame_StartRun:
+		return "start_run"
+	case *ClientFrame_FinishRun:
+		return "finish_run"
+	case *ClientFrame_ListRuns:
+		return "list_runs"
+	case *ClientFrame_DeleteRun:
+		return "delete_run"
 	}
 	return ""
 }
