@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
 // Every error of this package is one of these, for errors.Is. They say what the caller can do; a
@@ -74,6 +76,9 @@ const (
 	// ReasonAdopted: another caller has adopted the lease. Leave the work to that caller.
 	ReasonAdopted Reason = "the lease is adopted"
 )
+
+// ReasonRateLimited comes with ErrTimeout: a rate limiter's permits were not available in time.
+const ReasonRateLimited Reason = "the rate limit is exceeded"
 
 // Reasons that come with ErrLost.
 const (
@@ -155,6 +160,14 @@ const (
 	ReasonSpread Reason = "no cluster owns the path"
 	// ReasonRoutes: the change of a federation's routes is not possible now.
 	ReasonRoutes Reason = "the routes cannot change"
+	// ReasonAlreadyRun: the run ID has started before, or its attempt already has another outcome.
+	ReasonAlreadyRun Reason = "the run is already recorded"
+	// ReasonRunTooOld: the scheduled time is older than the job's history, so it may have run before.
+	ReasonRunTooOld Reason = "the run is too old"
+	// ReasonRunActive: a running run cannot be deleted, and its job cannot start another run.
+	ReasonRunActive Reason = "a run is in progress"
+	// ReasonRunUnknown: the run was deleted or started again.
+	ReasonRunUnknown Reason = "the attempt has no record"
 	// ReasonWrongCluster: the endpoint belongs to another cluster than the configured one.
 	ReasonWrongCluster Reason = "the endpoint belongs to another cluster"
 	// ReasonVersion: the client and the node have no protocol version in common.
@@ -193,6 +206,8 @@ type Error struct {
 	unconfirmed bool
 	// leaseEnded is set with ErrLost if the cluster remembers the lease and why it ended.
 	leaseEnded bool
+	// run is the record, with ReasonAlreadyRun.
+	run *lockstepv1.Run
 }
 
 // Error implements error. The text begins with "lockstep: ", and does not repeat it.

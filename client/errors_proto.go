@@ -149,6 +149,10 @@ var rejections = map[lockstepv1.Reason]struct {
 	lockstepv1.Reason_REASON_CROSS_SHARD:        {ErrInvalid, ReasonCrossShard},
 	lockstepv1.Reason_REASON_SPREAD:             {ErrInvalid, ReasonSpread},
 	lockstepv1.Reason_REASON_ROUTES:             {ErrInvalid, ReasonRoutes},
+	lockstepv1.Reason_REASON_ALREADY_RUN:        {ErrInvalid, ReasonAlreadyRun},
+	lockstepv1.Reason_REASON_RUN_TOO_OLD:        {ErrInvalid, ReasonRunTooOld},
+	lockstepv1.Reason_REASON_RUN_ACTIVE:         {ErrInvalid, ReasonRunActive},
+	lockstepv1.Reason_REASON_RUN_UNKNOWN:        {ErrInvalid, ReasonRunUnknown},
 	// The request was decided long ago, and the service has forgotten the response.
 	lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED: {ErrOutcomeUnknown, ""},
 }
@@ -158,7 +162,7 @@ func rejected(op, path string, r *lockstepv1.Rejection) *Error {
 	e := &Error{
 		Op: op, Path: path, Detail: r.GetDetail(), Limit: r.GetLimit(), Permission: r.GetPermission(), OwningCluster: r.GetCluster(),
 		unconfirmed: r.GetUnconfirmed(), leaseEnded: r.GetReason() == lockstepv1.Reason_REASON_LEASE_ENDED,
-		RetryAfter: time.Duration(r.GetRetryAfterNs()),
+		RetryAfter: time.Duration(r.GetRetryAfterNs()), run: r.GetRun(),
 	}
 	if h := r.GetHolder(); h != nil {
 		info := grantInfo(h)

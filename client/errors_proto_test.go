@@ -28,6 +28,8 @@ func TestEveryRejectionIsATypedError(t *testing.T) {
 		ErrUnavailable: "ErrUnavailable", ErrOutcomeUnknown: "ErrOutcomeUnknown",
 		ReasonMoved: "ReasonMoved", ReasonMoving: "ReasonMoving", ReasonCrossShard: "ReasonCrossShard", ReasonSpread: "ReasonSpread",
 		ReasonRoutes: "ReasonRoutes", ReasonAdopted: "ReasonAdopted",
+		ReasonAlreadyRun: "ReasonAlreadyRun", ReasonRunTooOld: "ReasonRunTooOld",
+		ReasonRunActive: "ReasonRunActive", ReasonRunUnknown: "ReasonRunUnknown",
 	}
 	page, err := os.ReadFile("../docs/rejections.md")
 	require.NoError(t, err)

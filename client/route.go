@@ -130,7 +130,7 @@ func (c *Client) attempt(ctx context.Context, cluster *Cluster, q routed, try fu
 
 // awaitConnection returns nil once the cluster has answered. Until then, a request that was not sent can still go elsewhere.
 func (c *Cluster) awaitConnection(ctx context.Context, q routed) error {
-	if err := c.links[0].breaker.reject(ctx, q.op, q.path, q.wait); err != nil && q.op == "acquire" {
+	if err := c.links[0].breaker.reject(ctx, q.op, q.path, q.wait); err != nil && (q.op == "acquire" || q.op == opRateLimit) {
 		return err
 	}
 	probe := newQuery(q.op, q.path)

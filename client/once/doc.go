@@ -1,8 +1,8 @@
-// Package once decides whether a run of a job still has to run, by a record and never by timing. It starts nothing by itself.
+// Package once runs a job at most once per run ID, however many hosts start it. It is not a
+// scheduler.
 //
-// A run is one occasion on which many hosts start the same job: a scheduled time, or a release. The value of the job's lock records
-// the last 32 run IDs. A host takes the lock, records the run as started, runs the job, and records the outcome.
-// Package schedule turns a cron expression into run IDs.
-//
-// The command `lockstep lock --once` and the clients for Python and TypeScript keep the same record.
+// A job is a lock path. A run ID is a name, such as a release, or a scheduled time. A host acquires
+// the lock, records the start, runs the job, and records the outcome. The cluster keeps these
+// records separately from the lock's value, and shares them with all clients and with
+// `lockstep lock --once`.
 package once

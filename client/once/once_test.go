@@ -3,15 +3,20 @@ package once_test
 import (
 	"context"
 	"errors"
+	"runtime"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/client/once"
 	"lockstep/nodes/nodestest"
@@ -80,32 +85,137 @@ func TestAtLeastOnceAtEachStep(t *testing.T) {
 	})
 }
 
-func TestRejections(t *testing.T) {
+// fixture is a client of a cluster in virtual time.
+type fixture struct {
+	*clienttest.Cluster
+	t *testing.T
+	c *client.Client
+}
+
+func inCluster(t *testing.T, test func(*testing.T, fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster, ctx := clienttest.Start(t, nodestest.Config{}), t.Context()
+		cluster := clienttest.Start(t, nodestest.Config{})
+		cluster.Leader()
 		c, _ := cluster.Connect(t)
-		rejected := func(want error, path, id string, opts ...once.Option) {
-			t.Helper()
-			ran, err := once.Do(ctx, c, path, id, nothing, opts...)
-			assert.ErrorIs(t, err, want)
-			assert.False(t, ran)
-		}
-		for _, id := range []string{"", "a b", "a\n", "é", strings.Repeat("x", once.MaxID+1)} {
-			rejected(client.ErrInvalid, report, id)
-		}
-		rejected(client.ReasonNotExclusive, report, "1", once.WithLock(client.WithMode(client.ModeShared)))
+		test(t, fixture{cluster, t, c})
+	})
+}
 
-		_, err := once.Do(ctx, c, report, "1", func(context.Context, *client.Grant) error { return assert.AnError })
-		require.ErrorIs(t, err, assert.AnError)
-		rejected(once.ErrFailed, report, "1")
-		assert.Panics(t, func() { _, _ = once.Do(ctx, c, report, "1", nil, once.WithRetry()) })
-		rejected(once.ErrUnfinished, report, "1")
+// runs reports whether an ID runs. The call must succeed.
+func (f fixture) runs(id string, opts ...once.Option) bool {
+	f.t.Helper()
+	ran, err := once.Do(f.t.Context(), f.c, report, id, nothing, opts...)
+	require.NoError(f.t, err)
+	return ran
+}
 
-		version, err := cluster.Session(t).SetValue(ctx, "/config", []byte("100"))
+func (f fixture) rejects(want error, id string, opts ...once.Option) {
+	f.t.Helper()
+	ran, err := once.Do(f.t.Context(), f.c, report, id, nothing, opts...)
+	assert.ErrorIs(f.t, err, want, id)
+	assert.False(f.t, ran, id)
+}
+
+func TestMistakesDoNotUseUpTheID(t *testing.T) {
+	inCluster(t, func(t *testing.T, f fixture) {
+		for _, id := range []string{"", "a\n", "\xff", strings.Repeat("x", 257), "1999-01-01T00:00:00"} {
+			f.rejects(client.ErrInvalid, id)
+		}
+		f.rejects(client.ReasonNotExclusive, "1", once.WithLock(client.WithMode(client.ModeShared)))
+		f.rejects(client.ErrInvalid, "1", once.WithRetention(-time.Hour))
+		_, err := once.Do(t.Context(), f.c, report, "1", nil)
+		assert.ErrorIs(t, err, client.ErrInvalid)
+		assert.True(t, f.runs("1"))
+	})
+}
+
+func TestErrorsAndPanicsFailTheRun(t *testing.T) {
+	inCluster(t, func(t *testing.T, f fixture) {
+		for id, job := range map[string]once.Job{
+			"error":  func(context.Context, *client.Grant) error { return assert.AnError },
+			"panic":  func(context.Context, *client.Grant) error { panic("bug") },
+			"Goexit": func(context.Context, *client.Grant) error { runtime.Goexit(); return nil },
+		} {
+			var call sync.WaitGroup
+			call.Go(func() {
+				defer func() { assert.Equal(t, id == "panic", recover() != nil) }()
+				_, err := once.Do(t.Context(), f.c, report, id, job)
+				assert.ErrorIs(t, err, assert.AnError)
+			})
+			call.Wait()
+			f.rejects(once.ErrFailed, id)
+			assert.True(t, f.runs(id, once.WithRetry()))
+			assert.False(t, f.runs(id, once.WithRetry()))
+			assert.True(t, f.runs(id, once.WithRerun()))
+		}
+	})
+}
+
+func TestAnInterruptedJobDoesNotSucceed(t *testing.T) {
+	inCluster(t, func(t *testing.T, f fixture) {
+		for revoked, want := range map[string]error{report: once.ErrUnfinished, "/outer": once.ErrFailed} {
+			err := f.c.Do(t.Context(), "/outer", func(ctx context.Context, outer *client.Grant) error {
+				_, err := once.Do(ctx, f.c, report, revoked, func(ctx context.Context, g *client.Grant) error {
+					if revoked == outer.Path() {
+						g = outer
+					}
+					_, err := admin.New(f.c).Revoke(t.Context(), g.Path(), g.Token())
+					require.NoError(t, err)
+					<-ctx.Done()
+					return nil
+				})
+				return err
+			})
+			assert.ErrorIs(t, err, client.ErrLost)
+			f.rejects(want, revoked)
+		}
+	})
+}
+
+func TestRecordsStayUntilDeletedOrExpired(t *testing.T) {
+	inCluster(t, func(t *testing.T, f fixture) {
+		const migrations, scheduled = 40, "1999-01-01T00:00:00Z"
+		for _, first := range []bool{true, false} {
+			for i := range migrations {
+				assert.Equal(t, first, f.runs(strconv.Itoa(i)))
+			}
+			assert.Equal(t, first, f.runs("brief", once.WithRetention(5*time.Second)))
+			assert.Equal(t, first, f.runs(scheduled, once.WithRetention(5*time.Second)))
+			_, err := f.Session(t).SetValue(t.Context(), report, []byte("progress"))
+			require.NoError(t, err)
+		}
+		runs, _, err := once.List(t.Context(), f.c, "/cron", client.ReadPageSize(7))
 		require.NoError(t, err)
-		rejected(once.ErrNoRecord, "/config", "1", once.WithRetry())
-		value, err := c.Value(ctx, "/config")
+		assert.Len(t, runs, migrations+2)
+
+		f.Sleep(10 * time.Second)
+		assert.True(t, f.runs("brief"))
+		f.rejects(once.ErrTooOld, scheduled)
+		for _, want := range []bool{true, false} {
+			deleted, err := once.Delete(t.Context(), f.c, report, "1")
+			require.NoError(t, err)
+			assert.Equal(t, want, deleted)
+		}
+		assert.True(t, f.runs("1"))
+	})
+}
+
+func TestAScheduledRunKeepsItsIDWhileItWaits(t *testing.T) {
+	inCluster(t, func(t *testing.T, f fixture) {
+		overrun, err := f.c.Acquire(t.Context(), report)
 		require.NoError(t, err)
-		assert.Equal(t, version, value.Version)
+		f.Clocks().Mono.AfterFunc(70*time.Second, func() { assert.NoError(t, overrun.Release(t.Context())) })
+		minute := f.Clocks().Wall().UTC().Truncate(time.Minute)
+		schedule := once.Schedule{Cron: "* * * * *"}
+		ran, err := once.DoScheduled(t.Context(), f.c, report, schedule, func(ctx context.Context, _ *client.Grant) error {
+			assert.Equal(t, minute.Format(time.RFC3339), once.RunID(ctx))
+			return nil
+		})
+		require.NoError(t, err)
+		assert.True(t, ran)
+
+		_, err = f.c.Acquire(t.Context(), report)
+		require.NoError(t, err)
+		assert.False(t, f.runs(minute.String(), once.WithLock(client.WithWait(0))), "a skip needs no lock")
 	})
 }

@@ -1,7 +1,11 @@
-// Package ratelimit keeps one rate for all processes that use a path. No client's clock counts.
+// Package ratelimit enforces a rate limit that all processes share. The cluster keeps the token
+// bucket, so client clocks do not matter.
 //
-// Each call takes a lease of some permits of a counting lock, for one window, and never releases it. So no window of log time has
-// more permits than the limit, wherever it begins. Log time stands still without a leader: the rate is then lower, never higher.
+//	logins := ratelimit.New(c, "/rates/login", 5, time.Minute)
+//	allowed, err := logins.ForKey(user).Allow(ctx, 1)
 //
-// Each call is a command in the log, and a lock has at most 131,072 grants. Take permits in batches for high rates.
+// In any interval, a limiter allows at most its burst plus what its rate refills. It needs the
+// acquire permission on its path, but is unrelated to the lock at that path.
+//
+// Each call is one write to the cluster. For very high rates, charge permits in batches.
 package ratelimit

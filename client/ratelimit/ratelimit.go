@@ -2,93 +2,174 @@ package ratelimit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
+	"github.com/jonboulle/clockwork"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
-// The bounds of a rate.
 const (
-	MaxLimit  = 100_000_000
-	MinWindow = 100 * time.Millisecond
-	MaxWindow = 7 * 24 * time.Hour
+	// MaxCharges is the number of limiters that TakeAll can charge together.
+	MaxCharges = 8
+	// MaxKey is the length limit of a key, in bytes.
+	MaxKey = 64 << 10
+	// Forever is a wait that only the context limits.
+	Forever time.Duration = 1<<63 - 1
+
+	op = "rate limit"
 )
 
-// ErrOtherRate is returned by Wait and Allow if the path is in use with another limit or window, or as an ordinary lock.
-var ErrOtherRate = errors.New("the path is in use with another rate")
-
-// Limiter hands out the permits of one rate. It is safe for concurrent use, and has nothing to close.
+// Limiter is a handle for one token bucket. It is immutable and safe for concurrent use.
 type Limiter struct {
-	client *client.Client
-	path   string
-	limit  int
-	window time.Duration
+	client      *client.Client
+	path, key   string
+	rate, burst int
+	period      time.Duration
 }
 
-// New returns a limiter for 1 to MaxLimit permits in any window. The window is a whole number of milliseconds from MinWindow to
-// MaxWindow, and should be much longer than a request takes. New sends nothing; Wait and Allow report invalid arguments.
-func New(c *client.Client, path string, limit int, window time.Duration) *Limiter {
-	return &Limiter{client: c, path: path, limit: limit, window: window}
+// Option configures a Limiter.
+type Option func(*Limiter)
+
+// WithBurst sets the bucket's size: how many permits are available at once. The default is the rate.
+func WithBurst(n int) Option { return func(l *Limiter) { l.burst = n } }
+
+// New returns a limiter that refills with rate permits per period. It sends no request, so invalid
+// settings are reported on first use.
+//
+// To change a limit, use new settings with the same path. The permits in use stay charged.
+func New(c *client.Client, path string, rate int, period time.Duration, opts ...Option) *Limiter {
+	l := &Limiter{client: c, path: path, rate: rate, burst: rate, period: period}
+	for _, set := range opts {
+		set(l)
+	}
+	return l
 }
 
-// Wait waits in the lock's queue until it has n permits, or until ctx ends. After an error the caller must not act.
+// ForKey returns a limiter with the same settings and a separate bucket for key. The key may be
+// untrusted input, such as a user name. The empty key is the bucket that New returns.
+func (l *Limiter) ForKey(key string) *Limiter {
+	keyed := *l
+	keyed.key = key
+	return &keyed
+}
+
+// Result is the decision on a request.
+type Result struct {
+	// Allowed reports whether the permits were charged. A denied request charges nothing.
+	Allowed bool
+	// Remaining is the number of permits available to the next caller, at the tightest limiter.
+	Remaining int
+	// RetryAfter is when a denied request would be allowed, unless other callers come first.
+	RetryAfter time.Duration
+}
+
+// Allow charges n permits if they are available now. Its errors are those of [TakeAll].
+func (l *Limiter) Allow(ctx context.Context, n int) (bool, error) {
+	result, err := l.Take(ctx, n, 0 /* wait */)
+	return result.Allowed, err
+}
+
+// Wait waits in arrival order until n permits are charged. If that would be after ctx's deadline,
+// it immediately returns client.ErrTimeout with client.ReasonRateLimited. Its other errors are those
+// of [TakeAll].
+func (l *Limiter) Wait(ctx context.Context, n int) error {
+	result, err := l.Take(ctx, n, Forever)
+	if err != nil || result.Allowed {
+		return err
+	}
+	return &client.Error{Op: op, Path: l.path, Err: client.ErrTimeout, Reason: client.ReasonRateLimited, RetryAfter: result.RetryAfter}
+}
+
+// Take is [TakeAll] for n permits of one limiter.
+func (l *Limiter) Take(ctx context.Context, n int, wait time.Duration) (Result, error) {
+	return TakeAll(ctx, wait, l.Cost(n))
+}
+
+// Charge is a number of permits of one limiter. [Limiter.Cost] creates it.
+type Charge struct {
+	limiter *Limiter
+	cost    int
+}
+
+// Cost returns a charge of n permits, for [TakeAll].
+func (l *Limiter) Cost(n int) Charge { return Charge{limiter: l, cost: n} }
+
+// TakeAll applies all charges or none. The limiters must be distinct, and share a client and a
+// cluster. The request is denied immediately if its turn would come after wait or after ctx's
+// deadline. A denial is not an error, so check Result.Allowed.
 //
 // Errors:
-//   - [ErrOtherRate]: others use the path with another rate.
-//   - client.ErrUnavailable: the service is down, so the request has no place in the queue.
-//   - client.ErrInvalid: the rate is out of bounds, or n is not from 1 to the limit.
-//   - Any other error of client.Client.AcquireLease, except client.ErrLost and client.ReasonDeadlock: Wait then asks again.
-func (l *Limiter) Wait(ctx context.Context, n int) error {
-	for tries := 0; ; tries++ {
-		err := l.take(ctx, n)
-		if !isRejection(err) {
-			return err
-		}
-		l.client.Backoff(ctx, tries) // take reports the end of ctx
+//   - client.ErrInvalid: a setting is out of range, or a cost is not from 1 to the burst.
+//   - client.ErrTimeout: ctx ended during the wait.
+//   - client.ErrUnavailable: the cluster is down, or has no capacity for another limiter
+//     (client.ReasonLimit). With client.ErrOutcomeUnknown, the permits may have been charged.
+//   - client.ErrNotPermitted: the client lacks the acquire permission.
+func TakeAll(ctx context.Context, wait time.Duration, charges ...Charge) (Result, error) {
+	limits, err := limitsOf(charges)
+	if err != nil {
+		return Result{}, err
 	}
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, clockwork.NewRealClock().Until(deadline)) // contexts use the system clock
+	}
+	wait = max(wait, 0)
+	if wait == Forever {
+		wait = -1
+	}
+	d, err := backend.Of(charges[0].limiter.client).TakePermits(ctx, limits, wait)
+	if err != nil {
+		return Result{}, err
+	}
+	return Result{Allowed: d.GetAllowed(), Remaining: int(d.GetRemaining()), RetryAfter: time.Duration(d.GetRetryAfterNs())}, nil
 }
 
-// Allow takes n permits if they are free and nobody waits, and reports whether it has. It returns the same errors as Wait.
-func (l *Limiter) Allow(ctx context.Context, n int) (bool, error) {
-	err := l.take(ctx, n, client.WithWait(0))
-	if isRejection(err) {
-		return false, nil
+// Reset makes the whole burst available again. It does not affect other keys.
+func (l *Limiter) Reset(ctx context.Context) error {
+	if err := l.checkName(); err != nil {
+		return err
 	}
-	return err == nil, err
-}
-
-// isRejection reports whether the permits were not free, or their window was over before the response arrived.
-func isRejection(err error) bool {
-	return errors.Is(err, client.ErrHeld) || errors.Is(err, client.ErrLost)
-}
-
-func (l *Limiter) take(ctx context.Context, n int, opts ...client.LockOption) error {
-	if problem := l.check(n); problem != "" {
-		return &client.Error{Op: "limit the rate of", Path: l.path, Err: client.ErrInvalid, Detail: problem}
-	}
-	// The service compares the totals of a lock, but not the TTLs of its leases. So the total of a second lock carries the window.
-	// It is above the limit, and never runs out.
-	window := client.LockRequest{Path: l.path + "/window", Permits: 1, Of: uint32(l.limit) + uint32(l.window.Milliseconds())}
-	request := client.LeaseRequest{Path: l.path, TTL: l.window, And: []client.LockRequest{window}}
-	_, err := l.client.AcquireLease(ctx, request, append(opts, client.WithPermits(uint32(n), uint32(l.limit)))...)
-	if errors.Is(err, client.ReasonPermits) {
-		return fmt.Errorf("%s: %w than %d in %v: give all its users one rate, or give the new rate a new path",
-			l.path, ErrOtherRate, l.limit, l.window)
-	}
+	api := backend.Of(l.client)
+	m := &lockstepv1.ResetLimiter{Path: l.path, BinaryKey: []byte(l.key), RequestId: api.NewNonce()}
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}}
+	_, err := api.SendToOwner(ctx, "reset rate limit", l.path, frame)
 	return err
 }
 
-// check says what is wrong with a request for n permits, or returns an empty string.
-func (l *Limiter) check(n int) string {
-	switch {
-	case l.limit < 1 || l.limit > MaxLimit:
-		return fmt.Sprintf("the limit is %d: want 1 to %d", l.limit, MaxLimit)
-	case l.window < MinWindow || l.window > MaxWindow || l.window%time.Millisecond != 0:
-		return fmt.Sprintf("the window is %v: want whole milliseconds from %v to %v", l.window, MinWindow, MaxWindow)
-	case n < 1 || n > l.limit:
-		return fmt.Sprintf("%d permits requested: want 1 to the limit of %d", n, l.limit)
+// limitsOf rejects charges that a request cannot represent. The server checks the rest.
+func limitsOf(charges []Charge) ([]*lockstepv1.RateLimit, error) {
+	if len(charges) == 0 || len(charges) > MaxCharges {
+		return nil, invalid("want 1 to %d charges, got %d", MaxCharges, len(charges))
 	}
-	return ""
+	limits := make([]*lockstepv1.RateLimit, len(charges))
+	for i, charge := range charges {
+		l := charge.limiter
+		if err := l.checkName(); err != nil {
+			return nil, err
+		}
+		if l.client != charges[0].limiter.client {
+			return nil, invalid("limiters that are charged together must use the same client")
+		}
+		if min(l.rate, l.burst, charge.cost) < 1 {
+			return nil, invalid("the rate (%d), burst (%d) and cost (%d) of %s must be positive", l.rate, l.burst, charge.cost, l.path)
+		}
+		limits[i] = &lockstepv1.RateLimit{
+			Path: l.path, Key: []byte(l.key), Rate: uint64(l.rate), PeriodNs: int64(l.period), Burst: uint64(l.burst), Cost: uint64(charge.cost),
+		}
+	}
+	return limits, nil
+}
+
+func (l *Limiter) checkName() error {
+	if len(l.key) > MaxKey {
+		return invalid("the key has %d bytes, at most %d are allowed", len(l.key), MaxKey)
+	}
+	return backend.Of(l.client).CheckString(op, "the path", l.path)
+}
+
+func invalid(format string, args ...any) error {
+	return &client.Error{Op: op, Err: client.ErrInvalid, Detail: fmt.Sprintf(format, args...)}
 }

@@ -2,6 +2,8 @@ package ratelimit_test
 
 import (
 	"context"
+	"math"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -11,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/client/ratelimit"
 	"lockstep/nodes/nodestest"
@@ -42,7 +43,7 @@ func TestTheRateHoldsAtEachStep(t *testing.T) {
 			}
 		}, func(ctx context.Context) { require.NoError(t, take(ctx, r.Other, 2*limit)) })
 		for i, at := range permits {
-			assert.GreaterOrEqual(t, at.Sub(began), time.Duration(i/limit)*window, "permit %d", i)
+			assert.GreaterOrEqual(t, at.Sub(began), time.Duration(i+1-limit)*window/limit, "permit %d", i)
 		}
 	})
 }
@@ -56,67 +57,128 @@ func TestARepeatedRequestIsChargedOnce(t *testing.T) {
 	})
 }
 
-func TestTheWindowSlidesAndWaitersKeepTheirOrder(t *testing.T) {
+func inCluster(t *testing.T, test func(*testing.T, *clienttest.Cluster, *client.Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clienttest.Start(t, nodestest.Config{})
 		cluster.Leader()
 		c, _ := cluster.Connect(t)
-		limiter, began := ratelimit.New(c, mail, 3, 10*time.Second), cluster.Clocks().Mono.Now()
+		cluster.Sleep(time.Second) // until the client has found the leader
+		test(t, cluster, c)
+	})
+}
+
+func allows(t *testing.T, l *ratelimit.Limiter, n int) bool {
+	t.Helper()
+	allowed, err := l.Allow(t.Context(), n)
+	require.NoError(t, err)
+	return allowed
+}
+
+func TestWaitersKeepTheirOrder(t *testing.T) {
+	inCluster(t, func(t *testing.T, cluster *clienttest.Cluster, c *client.Client) {
+		limiter, began := ratelimit.New(c, mail, 1, 4*time.Second, ratelimit.WithBurst(3)), cluster.Clocks().Mono.Now()
 		var all sync.WaitGroup
-		for _, call := range []struct{ permits, second int }{{1, 0}, {1, 2}, {3, 12}, {1, 22}} {
+		for _, call := range []struct{ permits, second int }{{3, 0}, {3, 12}, {1, 16}, {2, 24}, {1, 28}} {
 			all.Go(func() {
 				assert.NoError(t, limiter.Wait(t.Context(), call.permits))
-				assert.Equal(t, call.second, int(cluster.Clocks().Mono.Since(began).Seconds()))
+				assert.InDelta(t, call.second, cluster.Clocks().Mono.Since(began).Seconds(), 1)
 			})
-			cluster.Sleep(2 * time.Second)
+			synctest.Wait()
 		}
-		allowed, err := limiter.Allow(t.Context(), 1)
-		assert.NoError(t, err)
-		assert.False(t, allowed)
+		cluster.Sleep(10 * time.Second)
+		assert.False(t, allows(t, limiter, 1))
 		all.Wait()
 	})
 }
 
-func TestManyWaitersUnderEachDeadlockScheme(t *testing.T) {
-	for _, scheme := range []client.Deadlocks{client.DeadlocksDetect, client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
-		synctest.Test(t, func(t *testing.T) {
-			cluster := clienttest.Start(t, nodestest.Config{})
-			c, _ := cluster.Connect(t)
-			require.NoError(t, admin.New(c).SetRules(t.Context(), "/rates", admin.RuleDeadlocks(scheme)))
-			limiter, began := ratelimit.New(c, mail, 100, time.Second), cluster.Clocks().Mono.Now()
-			var all sync.WaitGroup
-			for range 400 {
-				all.Go(func() { assert.NoError(t, limiter.Wait(t.Context(), 1)) })
-			}
-			all.Wait()
-			assert.GreaterOrEqual(t, cluster.Clocks().Mono.Since(began), 3*time.Second, scheme)
-			assert.Less(t, cluster.Clocks().Mono.Since(began), 15*time.Second, scheme)
-		})
-	}
+func TestManyWaitersGetTheFullRate(t *testing.T) {
+	inCluster(t, func(t *testing.T, cluster *clienttest.Cluster, c *client.Client) {
+		limiter, began := ratelimit.New(c, mail, 100, time.Second), cluster.Clocks().Mono.Now()
+		var all sync.WaitGroup
+		for range 400 {
+			all.Go(func() { assert.NoError(t, limiter.Wait(t.Context(), 1)) })
+		}
+		all.Wait()
+		assert.GreaterOrEqual(t, cluster.Clocks().Mono.Since(began), 3*time.Second)
+		assert.Less(t, cluster.Clocks().Mono.Since(began), 4*time.Second)
+	})
 }
 
-func TestRejections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+func TestAnAbandonedWaitCostsNothing(t *testing.T) {
+	inCluster(t, func(t *testing.T, cluster *clienttest.Cluster, c *client.Client) {
+		limiter := ratelimit.New(c, mail, 2, time.Hour)
+		require.True(t, allows(t, limiter, 1))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		require.NoError(t, ratelimit.New(c, "/largest", ratelimit.MaxLimit, ratelimit.MaxWindow).Wait(ctx, 1))
-		for _, call := range []struct {
-			n, limit int
-			window   time.Duration
-			want     error
-		}{
-			{1, 5, time.Minute, nil},
-			{1, 6, time.Minute, ratelimit.ErrOtherRate},
-			{1, 5, time.Second, ratelimit.ErrOtherRate},
-			{1, 1005, 59 * time.Second, ratelimit.ErrOtherRate},
-			{0, 5, time.Minute, client.ErrInvalid},
-			{6, 5, time.Minute, client.ErrInvalid},
-			{1, 5, 0, client.ErrInvalid},
-			{1, -1, time.Minute, client.ErrInvalid},
-			{5, 5, time.Minute, client.ErrTimeout},
-		} {
-			assert.ErrorIs(t, ratelimit.New(c, mail, call.limit, call.window).Wait(ctx, call.n), call.want, "%+v", call)
+		assert.ErrorIs(t, limiter.Wait(ctx, 2), client.ReasonRateLimited)
+		assert.NoError(t, ctx.Err(), "a hopeless wait is denied immediately")
+
+		ctx, cancel = context.WithCancel(t.Context())
+		cluster.Clocks().Mono.AfterFunc(time.Second, cancel)
+		assert.ErrorIs(t, limiter.Wait(ctx, 2), context.Canceled)
+		assert.True(t, allows(t, limiter, 1))
+	})
+}
+
+func TestAWaiterOutlastsAnOutage(t *testing.T) {
+	inCluster(t, func(t *testing.T, cluster *clienttest.Cluster, _ *client.Client) {
+		c, host := cluster.Connect(t)
+		limiter := ratelimit.New(c, mail, 1, 10*time.Second)
+		require.True(t, allows(t, limiter, 1))
+		waited := make(chan error, 1)
+		go func() { waited <- limiter.Wait(t.Context(), 1) }()
+		cluster.Sleep(time.Second)
+		cluster.Net().Pause(host)
+		cluster.Sleep(30 * time.Second)
+		_, err := limiter.Allow(t.Context(), 1)
+		assert.ErrorIs(t, err, client.ReasonCircuitOpen)
+		cluster.Net().Resume(host)
+		assert.NoError(t, <-waited)
+	})
+}
+
+func TestKeysAreIndependent(t *testing.T) {
+	inCluster(t, func(t *testing.T, _ *clienttest.Cluster, c *client.Client) {
+		for _, key := range []string{"", "a", "a/..", "a\x00", "\xfe", "\xff", strings.Repeat("a", ratelimit.MaxKey)} {
+			limiter := ratelimit.New(c, mail, 1, time.Hour).ForKey(key)
+			assert.True(t, allows(t, limiter, 1))
+			assert.False(t, allows(t, limiter, 1))
+			require.NoError(t, limiter.Reset(t.Context()))
+			assert.True(t, allows(t, limiter, 1))
 		}
+	})
+}
+
+func TestTakeAllChargesAllOrNone(t *testing.T) {
+	inCluster(t, func(t *testing.T, _ *clienttest.Cluster, c *client.Client) {
+		global, user := ratelimit.New(c, mail, 10, time.Hour), ratelimit.New(c, mail, 3, 3*time.Hour).ForKey("anna")
+		result, err := ratelimit.TakeAll(t.Context(), 0, global.Cost(1), user.Cost(2))
+		require.NoError(t, err)
+		assert.Equal(t, ratelimit.Result{Allowed: true, Remaining: 1}, result)
+		result, err = ratelimit.TakeAll(t.Context(), 0, global.Cost(1), user.Cost(2))
+		require.NoError(t, err)
+		assert.False(t, result.Allowed)
+		assert.InDelta(t, 60, result.RetryAfter.Minutes(), 2)
+		assert.True(t, allows(t, global, 9))
+	})
+}
+
+func TestInvalidRequestsChargeNothing(t *testing.T) {
+	inCluster(t, func(t *testing.T, _ *clienttest.Cluster, c *client.Client) {
+		limiter := ratelimit.New(c, mail, 5, time.Hour)
+		for name, charge := range map[string]ratelimit.Charge{
+			"duplicate":        limiter.Cost(1),
+			"zero cost":        limiter.ForKey("a").Cost(0),
+			"cost above burst": limiter.ForKey("a").Cost(6),
+			"long key":         limiter.ForKey(strings.Repeat("a", ratelimit.MaxKey+1)).Cost(1),
+			"zero period":      ratelimit.New(c, "/a", 1, 0).Cost(1),
+			"negative rate":    ratelimit.New(c, "/a", -1, time.Hour).Cost(1),
+			"huge rate":        ratelimit.New(c, "/a", math.MaxInt, time.Hour).Cost(1),
+			"binary path":      ratelimit.New(c, "/\xff", 1, time.Hour).Cost(1),
+		} {
+			_, err := ratelimit.TakeAll(t.Context(), 0, limiter.Cost(1), charge)
+			assert.ErrorIs(t, err, client.ErrInvalid, name)
+		}
+		assert.True(t, allows(t, limiter, 5))
 	})
 }

@@ -21,7 +21,7 @@ var available = map[string]string{
 	"admin": "lockstep/client/admin", "election": "lockstep/client/election", "errors": "errors", "fence": "lockstep/client/fence",
 	"fmt": "fmt", "testprobe": "lockstep/internal/testprobe", "time": "time",
 	"cache": "lockstep/client/cache",
-	"once":  "lockstep/client/once", "schedule": "lockstep/client/once/schedule", "ratelimit": "lockstep/client/ratelimit",
+	"once":  "lockstep/client/once", "ratelimit": "lockstep/client/ratelimit",
 	"members": "lockstep/client/members", "strconv": "strconv",
 }
 

@@ -70,11 +70,13 @@ type lockFlags struct {
 	joins bool
 	// joinBy, unless it is zero, ends the wait for a frozen group.
 	joinBy time.Time
-	once   onceFlags
+	// once is nil unless the command runs once per run ID.
+	once *onceRun
 }
 
 func lockCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var f lockFlags
+	var o onceFlags
 	cmd := &cobra.Command{
 		Use:        "lock PATH... [flags] -- CMD [ARGS...]",
 		SuggestFor: []string{"run", "exec"},
@@ -131,7 +133,7 @@ that group may then outlive the lock.
 Exit codes: CMD's own; if a signal ended CMD, lockstep dies of the same signal; 75 not
 acquired, 69 service unavailable, 77 not permitted, 64 wrong usage, 127 CMD not found, 126 CMD
 not executable. If others hold the lock, 0 with --skip, and N with --conflict-exit-code N.
-65 means that the record of run IDs forbids the run.
+65 means that the run ID failed before, never finished, or is too old.
 76 means that CMD got SIGTERM or SIGKILL because the lock was lost, revoked or at the end of
 --hold. That counts even if CMD then exits with 0: its work may be unfinished.
 lockstep takes no lock for a CMD that it cannot run.`,
@@ -164,10 +166,11 @@ lockstep takes no lock for a CMD that it cannot run.`,
 			if err != nil {
 				return err
 			}
-			if err := f.chooseRunID(cmd.Flags(), locks[0]); err != nil {
+			if err := o.check(cmd.Flags(), f, locks[0]); err != nil {
 				return err
 			}
-			if f.once.id != "" {
+			if o.id != "" || o.schedule != "" {
+				f.once = &onceRun{onceFlags: o}
 				return runOnce(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
 			}
 			return runLocked(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
@@ -176,7 +179,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 	cmd.SetFlagErrorFunc(unknownFlag)
 	flags := cmd.Flags()
 	f.define(flags)
-	f.once.define(flags)
+	o.define(flags)
 	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing "+
 		"(on a terminal and in a CI system, it says what it waits for)")
 	flags.IntVar(&f.conflictCode, "conflict-exit-code", cli.ExitNotAcquired,
@@ -292,8 +295,13 @@ func runLocked(
 	}
 	defer c.Close()
 	warnOfExpiry(conn, out, time.Now())
-	if done, err := f.once.isDone(connecting, conn, out, c, locks[0].Path); done || err != nil {
-		return err
+	if f.once != nil {
+		if due, err := f.once.lookUp(connecting, out, c, locks[0].Path); !due {
+			return err
+		}
+		f = f.once.withRemainingWait(f)
+		connecting, connected = f.connectContext(ctx)
+		defer connected()
 	}
 	var j *job
 	err = f.atOwner(connecting, c, locks[0].Path, func(owner *client.Cluster, f lockFlags) error {
@@ -366,7 +374,7 @@ func acquire(
 	lock := session.Locks(locks, append(options, client.WithOwner(lockOwner), client.WithLink(f.jobLink(os.Getenv)))...)
 	w := &waitMonitor{
 		out: out, timeout: conn.Timeout, client: c, session: session, paths: lock.Paths(),
-		quiet: (f.skip || f.once.id != "") && !isInteractive(out), latest: f.latest,
+		quiet: (f.skip || f.once != nil) && !isInteractive(out), latest: f.latest,
 	}
 	w.setID(session.ID())
 	got, err := requestLocks(withInheritedSpan(ctx), out, w, lock.Acquire, f)

@@ -12,7 +12,6 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/members"
-	"lockstep/client/once"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/jobsocket"
 	"lockstep/cmd/lockstep/internal/lockedjob"
@@ -35,8 +34,6 @@ type job struct {
 	revoked context.Context
 	revoke  context.CancelFunc
 	over    chan struct{}
-	// onceRun is nil unless the job has started a run.
-	onceRun *once.Run
 	// member is nil unless the job has joined a group.
 	member *members.Membership
 	// ended is set when the command has ended.
@@ -100,7 +97,7 @@ func (j *job) run(
 	maps.Copy(state, borrowed)
 	command.Env = environment(append(lockVariables(requested, state),
 		jobsocket.Variable+"="+controls.Path(), fmt.Sprintf("%s=%d", sessionVariable, j.session.ID()))...)
-	if j.onceRun != nil {
+	if j.flags.once != nil {
 		command.Env = slices.DeleteFunc(command.Env, func(v string) bool { return strings.HasPrefix(v, runIDVariable+"=") })
 		command.Env = append(command.Env, runIDVariable+"="+j.flags.once.id)
 	}
@@ -117,7 +114,9 @@ func (j *job) run(
 	})
 	j.ended.Store(true)
 	j.failed = started && (outcome.Lost || outcome.Code != 0)
-	j.finishRun(ctx, started && !j.failed)
+	if err := j.finishRun(ctx, started && !j.failed); err != nil {
+		return err
+	}
 	if outcome.Lost {
 		return j.lost(err)
 	}

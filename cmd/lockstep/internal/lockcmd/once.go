@@ -1,78 +1,101 @@
 package lockcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"lockstep/client"
 	"lockstep/client/once"
-	"lockstep/client/once/schedule"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/prose"
 )
 
 const (
 	runIDVariable = "LOCKSTEP_RUN_ID"
-	// maxEarly is how long before its time a run may start without a warning.
-	maxEarly = 5 * time.Minute
+	// resolveWait is how long --once-per waits for a cluster that is down from the start. Only the
+	// cluster can compute the next scheduled time, which is the usual deadline.
+	resolveWait = time.Hour
+	// longestWait is the longest lock wait that the server accepts.
+	longestWait = 30 * 24 * time.Hour
 	// outagePause is the pause between two attempts to reach the cluster for a run.
 	outagePause = time.Second
 )
 
-const onceHelp = `With --once ID, CMD runs at most once for that ID, however many hosts start it. The value of the
-first lock records the last 32 run IDs; "lockstep get PATH" shows them. Other hosts wait
-for the outcome, and exit silently with 0 if the run is done. If it has failed or was never
-finished, they exit with 65, or run it again if they have --retry. CMD gets LOCKSTEP_RUN_ID.
+const onceHelp = `With --once ID, CMD runs at most once for that ID, however many hosts start it. Other hosts wait
+for the outcome, and exit with 0 if the run succeeded. If it failed or never finished, they exit
+with 65, or run it again if they have --retry. A run succeeds if CMD exits with 0 and was not
+told to stop. CMD gets LOCKSTEP_RUN_ID. "lockstep runs" lists the runs under the first PATH.
 
-With --once-per, the run ID is the scheduled time nearest to this host's clock, such as
-2027-01-31T02:00:00Z. Give it the schedule and the time zone of the cron job that starts
-lockstep: it does not wait for that time. It waits for the lock, and for a cluster that is down,
-until the next scheduled time or the end of --wait.`
+With --once-per, the run ID is the most recent scheduled time, such as 2027-01-31T02:00:00Z. Pass
+the schedule and time zone of the cron job that starts lockstep: lockstep is not a scheduler.
+Without --wait, it waits for the lock until the next scheduled time, and for up to an hour if the
+cluster is down from the start.`
 
 // onceFlags are the flags that let a command run once.
 type onceFlags struct {
-	// id is the run ID. It is empty if the command runs each time.
 	id, schedule, zone string
-	retry              bool
-	// at is the time of a scheduled run.
-	at time.Time
+	retry, rerun       bool
+	retain             time.Duration
+}
+
+// onceRun is the state of --once or --once-per. It lasts across reconnections.
+type onceRun struct {
+	// With --once-per, onceFlags.id is empty until the cluster has resolved the schedule.
+	onceFlags
+	start time.Time
+	// deadline ends the wait. If untilNext is set, it becomes the next scheduled time.
+	deadline  time.Time
+	untilNext bool
+	// attempt is nil until the start is recorded.
+	attempt *once.Attempt
 }
 
 func (o *onceFlags) define(flags *pflag.FlagSet) {
 	flags.StringVar(&o.id, "once", "", "run CMD at most once for this `ID`, such as a release")
 	flags.StringVar(&o.schedule, "once-per", "", "run CMD at most once for each time of this cron `schedule`, such as '0 2 * * *'")
 	flags.StringVar(&o.zone, "time-zone", "UTC", "time `zone` of --once-per, such as Europe/Berlin; required unless this host uses UTC")
-	flags.BoolVar(&o.retry, "retry", false, "with --once or --once-per: repeat a run that has failed or was never finished")
+	flags.BoolVar(&o.retry, "retry", false, "with --once or --once-per: run again if the last attempt failed or never finished")
+	flags.BoolVar(&o.rerun, "rerun", false, "with --once or --once-per: run again even if the last attempt succeeded")
+	flags.DurationVar(&o.retain, "retain", 0,
+		"with --once or --once-per: delete the record this long after the run; a named ID can then run again (default: keep it)")
 }
 
-// chooseRunID checks the flags of onceFlags, and sets the run ID. first is the lock that has the record.
-func (f *lockFlags) chooseRunID(flags *pflag.FlagSet, first client.LockRequest) error {
+// check validates the combination of flags. first is the job's lock.
+func (o *onceFlags) check(flags *pflag.FlagSet, f lockFlags, first client.LockRequest) error {
 	named, scheduled := flags.Changed("once"), flags.Changed("once-per")
+	for _, name := range []string{"retry", "rerun", "retain"} {
+		if flags.Changed(name) && !named && !scheduled {
+			return cli.Usagef("lockstep lock: --%s needs --once or --once-per", name)
+		}
+	}
 	switch {
 	case named && scheduled:
 		return cli.Usagef("lockstep lock: --once and --once-per both set the run ID: choose one")
 	case flags.Changed("time-zone") && !scheduled:
 		return cli.Usagef("lockstep lock: --time-zone needs --once-per")
-	case f.once.retry && !named && !scheduled:
-		return cli.Usagef("lockstep lock: --retry needs --once or --once-per")
 	case !named && !scheduled:
 		return nil
+	case named && o.id == "":
+		return cli.Usagef("lockstep lock: --once is empty: want a run ID such as v4.2")
+	case scheduled && o.schedule == "":
+		return cli.Usagef("lockstep lock: --once-per is empty: want a schedule such as '0 2 * * *'")
+	case o.zone == "":
+		return cli.Usagef("lockstep lock: --time-zone is empty: want UTC or a name such as Europe/Berlin")
+	case flags.Changed("retain") && o.retain <= 0:
+		return cli.Usagef("lockstep lock: --retain %v is not positive: omit it to keep the record", o.retain)
 	case f.reentrant:
 		return cli.Usagef("lockstep lock: a command that runs once needs a lock of its own: remove --reentrant")
 	case f.withDefaults(first).Mode != client.ModeExclusive:
-		return cli.Usagef("lockstep lock: the first lock, %s, records the run IDs and must be exclusive: name other locks after it, "+
+		return cli.Usagef("lockstep lock: the first lock, %s, identifies the job and must be exclusive: name other locks after it, "+
 			"such as shared:/b", first.Path)
 	case scheduled && !flags.Changed("time-zone") && !usesUTC(f.began):
 		return cli.Usagef("lockstep lock: this host does not use UTC, so --once-per needs the zone in which the job is scheduled: " +
 			"add --time-zone with a name such as Europe/Berlin, or UTC")
-	case scheduled:
-		return f.chooseScheduledRunID()
-	}
-	if err := once.CheckID(f.once.id); err != nil {
-		return cli.Usagef("lockstep lock: --once: %w", err)
 	}
 	return nil
 }
@@ -87,43 +110,43 @@ func usesUTC(now time.Time) bool {
 	return true
 }
 
-func (f *lockFlags) chooseScheduledRunID() error {
-	s, err := schedule.Parse(f.once.schedule, f.once.zone, f.began)
-	if err != nil {
-		return cli.Usagef("lockstep lock: --once-per %s: %w", prose.ShellQuote(f.once.schedule), err)
-	}
-	f.once.at = s.Nearest(f.began)
-	f.once.id = schedule.ID(f.once.at)
-	if !f.waitSet && !f.try && !f.skip {
-		const longestWait = 30 * 24 * time.Hour // that the service accepts
-		f.wait, f.waitSet = min(s.Next(f.once.at).Sub(f.began), longestWait), true
-	}
-	return nil
-}
-
-// runOnce is runLocked for a run ID. It tries again during an outage, until --wait ends: the record makes that safe.
+// runOnce is runLocked for a run ID. It retries during an outage, until the deadline: the run record
+// makes that safe.
 func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []client.LockRequest, command []string, f lockFlags) error {
-	deadline := f.began.Add(f.wait)
+	r := f.once
+	r.untilNext = r.schedule != "" && !f.waitSet && !f.try && !f.skip
+	if r.untilNext {
+		f.wait, f.waitSet = resolveWait, true
+	}
+	r.start, r.deadline = f.began, f.began.Add(f.wait)
 	for tries := 0; ; tries++ {
 		err := runLocked(ctx, conn, out, locks, command, f)
-		over := time.Until(deadline) <= outagePause
-		if ctx.Err() == nil && (errors.Is(err, client.ErrTimeout) || over && errors.Is(err, client.ErrUnavailable)) {
-			out.Notef("run %s has not started on this host; to see what has run: lockstep get %s", f.once.id, prose.ShellQuote(locks[0].Path))
+		if r.attempt != nil || ctx.Err() != nil {
+			return err
 		}
-		if !isOutage(err) || ctx.Err() != nil || over {
+		if !isOutage(err) || time.Until(r.deadline) <= outagePause {
+			if isOutage(err) || errors.Is(err, client.ErrTimeout) {
+				out.Notef("run %s has not started on this host; to see what has run: lockstep runs %s",
+					prose.ShellQuote(cmp.Or(r.id, r.schedule)), prose.ShellQuote(locks[0].Path))
+			}
 			return err
 		}
 		if tries == 0 {
-			out.Notef("%s; trying again until %s", cli.Message(err), deadline.Format(time.RFC3339))
+			out.Notef("%s; trying again until %s", cli.Message(err), r.deadline.Format(time.RFC3339))
 		}
 		if !cli.Sleep(ctx, outagePause) {
 			return context.Cause(ctx)
 		}
-		f.began, f.wait = time.Now(), time.Until(deadline)
-		if f.wait < time.Millisecond {
-			return err
-		}
+		f = r.withRemainingWait(f)
 	}
+}
+
+// withRemainingWait returns flags whose wait, if limited, ends at the deadline.
+func (r *onceRun) withRemainingWait(f lockFlags) lockFlags {
+	if f.wait > 0 {
+		f.began, f.wait = time.Now(), max(time.Until(r.deadline).Round(time.Millisecond), time.Millisecond)
+	}
+	return f
 }
 
 func isOutage(err error) bool {
@@ -131,52 +154,73 @@ func isOutage(err error) bool {
 	return errors.Is(err, cli.ErrNoResponse) || client.Retryable(err) && !lasting
 }
 
-// isDone reports whether the run is done. A late host then need not wait for a later run.
-func (o onceFlags) isDone(ctx context.Context, conn *cli.Connector, out cli.Output, c *client.Client, path string) (bool, error) {
-	if o.id == "" {
+// lookUp resolves the run ID, and reports whether the command may still have to run. A late host
+// therefore does not wait for the lock if its run has succeeded.
+func (r *onceRun) lookUp(ctx context.Context, out cli.Output, c *client.Client, path string) (due bool, err error) {
+	var status once.Status
+	if r.id == "" {
+		status, err = once.Resolve(ctx, c, path, once.Schedule{Cron: r.schedule, TimeZone: r.zone, Start: r.start})
+	} else {
+		status, err = once.Get(ctx, c, path, r.id)
+	}
+	if err != nil {
+		return false, err
+	}
+	r.id = status.ID
+	if r.untilNext && !status.Next.IsZero() {
+		r.deadline = r.start.Add(min(status.Next.Sub(r.start), longestWait))
+	}
+	switch {
+	case status.Succeeded() && !r.rerun:
+		r.noteSkipped(out)
 		return false, nil
+	case r.untilNext && time.Now().After(r.deadline): // or all runs missed in an outage would start now
+		return false, &cli.Error{
+			Text: fmt.Sprintf("not starting run %s: the next scheduled time has passed", r.id),
+			Code: cli.ExitNotAcquired,
+			Hint: "to run it anyway: --once " + r.id,
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
-	defer cancel()
-	done, err := once.Done(ctx, c, path, o.id)
-	if done {
-		o.noteDone(out)
-	}
-	return done, err
+	return true, nil
 }
 
-func (o onceFlags) noteDone(out cli.Output) {
-	if isInteractive(out) {
-		out.Notef("run %s is done already: not running the command", o.id)
+func (r *onceRun) noteSkipped(out cli.Output) {
+	if isInteractive(out) { // cron would mail it
+		out.Notef("run %s has already succeeded: skipping the command; to run it again, add --rerun", r.id)
 	}
 }
 
 // beginRun records the start of the job's run, if it has one. It reports whether the command has to run.
 func (j *job) beginRun(ctx context.Context) (due bool, err error) {
-	o := j.flags.once
-	if o.id == "" {
+	r := j.flags.once
+	if r == nil {
 		return true, nil
 	}
-	var options []once.Option
-	if o.retry {
+	options := []once.Option{once.WithRetention(r.retain)}
+	if r.retry {
 		options = append(options, once.WithRetry())
 	}
-	j.onceRun, err = once.Begin(ctx, j.client, j.held[0], o.id, options...)
-	switch early := time.Until(o.at); {
-	case err != nil:
-	case j.onceRun == nil:
-		o.noteDone(j.out)
-	case early > maxEarly:
-		j.out.Notef("starting run %s %v early; it will not run again at its time. For an extra run, leave --once-per out",
-			o.id, early.Round(time.Minute))
+	if r.rerun {
+		options = append(options, once.WithRerun())
 	}
-	return j.onceRun != nil, err
+	r.attempt, err = once.Begin(ctx, j.client, j.held[0], r.id, options...)
+	if r.attempt == nil && err == nil {
+		r.noteSkipped(j.out)
+	}
+	return r.attempt != nil, err
 }
 
-// finishRun records the outcome of the job's run, if it has one. The exit code stays that of the command.
-func (j *job) finishRun(ctx context.Context, succeeded bool) {
-	if j.onceRun == nil {
-		return
+// finishRun records the outcome of the job's run, if it has one. A command that exits with 0 after a
+// stop signal may have left work undone. Its run fails, and finishRun returns the signal as an error.
+func (j *job) finishRun(ctx context.Context, succeeded bool) (interrupted error) {
+	r := j.flags.once
+	if r == nil {
+		return nil
+	}
+	if succeeded && ctx.Err() != nil {
+		succeeded, interrupted = false, context.Cause(ctx)
+		j.failed = true
+		j.out.Notef("run %s was interrupted by a signal, and counts as failed", r.id)
 	}
 	ctx = context.WithoutCancel(ctx)
 	if !succeeded { // an unfinished run has the same effect as a failed one, so this is not worth a long wait
@@ -184,7 +228,8 @@ func (j *job) finishRun(ctx context.Context, succeeded bool) {
 		ctx, cancel = context.WithTimeout(ctx, cli.EndTimeout)
 		defer cancel()
 	}
-	if err := j.onceRun.Finish(ctx, succeeded); err != nil {
+	if err := r.attempt.Finish(ctx, succeeded); err != nil {
 		j.out.Notef("the run may count as unfinished: %s", cli.Message(err))
 	}
+	return interrupted
 }

@@ -1,0 +1,128 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// This file has the sessionless requests of packages once and ratelimit.
+
+const opRateLimit = "rate limit"
+
+// NewNonce returns a random ID that makes a request idempotent.
+func (b internalAPI) NewNonce() string { return b.cluster.newLeaseSecret() }
+
+// SendToOwner sends an idempotent write to the cluster that owns its path.
+func (b internalAPI) SendToOwner(
+	ctx context.Context, op, path string, frame *lockstepv1.ClientFrame,
+) (response *lockstepv1.NodeFrame, err error) {
+	request := routed{op: op, path: path, stays: true}
+	err = route(ctx, b.target, request, func(ctx context.Context, c *Cluster, _ time.Duration) (err error) {
+		q := newQuery(op, path)
+		q.frame.Body, q.changes = frame.GetBody(), true
+		response, err = ask(ctx, c.links[0], q, wholeFrame)
+		return err
+	})
+	return response, err
+}
+
+// RunOf returns the record that comes with ReasonAlreadyRun, or nil.
+func (internalAPI) RunOf(err error) *lockstepv1.Run {
+	if e, is := errors.AsType[*Error](err); is && e.Reason == ReasonAlreadyRun {
+		return e.run
+	}
+	return nil
+}
+
+// ListRuns lists the run records at and below prefix, from all clusters that own a part of it.
+func (b internalAPI) ListRuns(ctx context.Context, prefix string, opts []ReadOption) *List[*lockstepv1.Run] {
+	options := readOptionsOf(opts)
+	source := gathering[page[*lockstepv1.Run]]{target: b.target, op: "list runs", prefix: prefix, options: options}
+	fetch := func(ctx context.Context, cluster *Cluster, last *lockstepv1.Run) (page[*lockstepv1.Run], error) {
+		m := &lockstepv1.ListRuns{
+			Prefix: prefix, Consistency: options.consistency(), Limit: options.page, AfterPath: last.GetPath(), AfterId: last.GetId(),
+		}
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRuns{ListRuns: m}}
+		l, err := readOwn(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetRunList)
+		return page[*lockstepv1.Run]{items: l.GetRuns(), read: l.GetInfo(), more: l.GetMore()}, err
+	}
+	return listByPath(ctx, source, func(_ origin, run *lockstepv1.Run) *lockstepv1.Run { return run }, fetch)
+}
+
+// TakePermits charges one or more limits, and returns once the request is allowed or denied. A wait
+// of -1 has no limit.
+func (b internalAPI) TakePermits(
+	ctx context.Context, limits []*lockstepv1.RateLimit, wait time.Duration,
+) (decision *lockstepv1.RateDecision, err error) {
+	r := permitRequest{path: limits[0].GetPath(), id: b.NewNonce(), limits: limits}
+	for _, l := range limits {
+		r.path = min(r.path, l.GetPath()) // its owner decides
+	}
+	// Only the cluster that charged a request recognizes its retry.
+	request := routed{op: opRateLimit, path: r.path, wait: wait, stays: true}
+	err = route(ctx, b.target, request, func(ctx context.Context, c *Cluster, wait time.Duration) (err error) {
+		if err := c.links[0].breaker.reject(ctx, opRateLimit, r.path, wait); err != nil {
+			return err
+		}
+		decision, err = r.poll(ctx, c, wait)
+		return err
+	})
+	return decision, err
+}
+
+// permitRequest holds what a rate limit request, its polls and its withdrawal have in common.
+type permitRequest struct {
+	path, id string
+	limits   []*lockstepv1.RateLimit
+}
+
+func (r permitRequest) query(m *lockstepv1.TakePermits) *query {
+	m.RequestId, m.Limits = r.id, r.limits
+	q := newQuery(opRateLimit, r.path)
+	q.frame.Body, q.changes = &lockstepv1.ClientFrame_TakePermits{TakePermits: m}, true
+	return q
+}
+
+// poll sends the request until it is decided. Once queued, it keeps waiting through an outage.
+func (r permitRequest) poll(ctx context.Context, c *Cluster, wait time.Duration) (*lockstepv1.RateDecision, error) {
+	began := c.mono().Now()
+	remaining := func() time.Duration {
+		if wait == noLimit {
+			return noLimit
+		}
+		return max(wait-c.mono().Since(began), 0)
+	}
+	var doubt error // ErrOutcomeUnknown if an unanswered poll may have been charged
+	for queued := false; ; queued = true {
+		q := r.query(&lockstepv1.TakePermits{WaitNs: int64(remaining())})
+		q.uncertain = doubt != nil
+		decision, err := ask(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRateDecision)
+		failure, _ := errors.AsType[*Error](err)
+		outage := errors.Is(err, ErrUnavailable) && failure.Reason == "" && Retryable(err)
+		if errors.Is(err, ErrOutcomeUnknown) {
+			doubt = ErrOutcomeUnknown
+		}
+		switch {
+		case decision.GetQueued():
+			c.sleep(ctx, time.Duration(decision.GetRetryAfterNs())) // ask reports the end of ctx
+		case !outage || wait == 0 || !queued && doubt == nil: // it has no place in the queue
+			return decision, err
+		case queued && ctx.Err() == nil && remaining() != 0:
+			c.pause(ctx, 0)
+		case queued && ctx.Err() != nil:
+			r.withdraw(c)
+			return nil, &Error{Op: opRateLimit, Path: r.path, Err: ErrTimeout, Reason: ReasonRateLimited, Cause: joined(doubt, cause(ctx))}
+		default:
+			r.withdraw(c)
+			return nil, err
+		}
+	}
+}
+
+// withdraw leaves the queue in the background. If that fails, the place expires by itself.
+func (r permitRequest) withdraw(c *Cluster) {
+	c.links[0].submit(&r.query(&lockstepv1.TakePermits{Withdraw: true}).call)
+}

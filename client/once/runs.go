@@ -1,0 +1,167 @@
+package once
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/client/internal/backend"
+)
+
+// State is the progress or outcome of a run.
+type State string
+
+// The states of a run. Unfinished means that its grant ended before an outcome was recorded.
+const (
+	Running    State = "running"
+	Succeeded  State = "succeeded"
+	Failed     State = "failed"
+	Unfinished State = "unfinished"
+)
+
+var states = map[lockstepv1.RunState]State{
+	lockstepv1.RunState_RUN_STATE_RUNNING:    Running,
+	lockstepv1.RunState_RUN_STATE_SUCCEEDED:  Succeeded,
+	lockstepv1.RunState_RUN_STATE_FAILED:     Failed,
+	lockstepv1.RunState_RUN_STATE_UNFINISHED: Unfinished,
+}
+
+// Run is the record of a run ID. It describes the latest attempt.
+type Run struct {
+	Path  string `json:"path"`
+	ID    string `json:"id"`
+	State State  `json:"state"`
+	// Attempts is the number of times that the ID has started.
+	Attempts  int          `json:"attempts"`
+	Token     client.Token `json:"token"`
+	Principal string       `json:"principal"`
+	Host      string       `json:"host"`
+	// Start comes from the server's wall clock, and is for display only.
+	Start time.Time `json:"start_time"`
+	// Duration is 0 while the run is running. It excludes any time without a leader.
+	Duration  time.Duration `json:"duration_ns"`
+	Retention time.Duration `json:"retention_ns,omitempty"`
+}
+
+func runOf(m *lockstepv1.Run) Run {
+	return Run{
+		Path: m.GetPath(), ID: m.GetId(), State: states[m.GetState()], Attempts: int(m.GetAttempts()),
+		Token: client.Token(m.GetToken()), Principal: m.GetPrincipal(), Host: m.GetHost(), Start: timeOf(m.GetStartTime()),
+		Duration:  time.Duration(m.GetDurationMs()) * time.Millisecond,
+		Retention: time.Duration(m.GetRetentionMs()) * time.Millisecond,
+	}
+}
+
+func timeOf(text string) time.Time {
+	t, _ := time.Parse(time.RFC3339, text) // an unset field gives the zero time
+	return t
+}
+
+// err returns the error for a caller that this record keeps from running, or nil after a success.
+func (r Run) err() error {
+	if r.State == Succeeded {
+		return nil
+	}
+	problem := ErrUnfinished
+	if r.State == Failed {
+		problem = ErrFailed
+	}
+	return fmt.Errorf("not running %q of %s: %w (attempt %d, started at %s on %s)",
+		r.ID, r.Path, problem, r.Attempts, r.Start.Format(time.RFC3339), cmp.Or(r.Host, "an unknown host"))
+}
+
+// Schedule describes when a scheduler starts a job.
+type Schedule struct {
+	// Cron has five fields, such as "0 2 * * *", or is a name such as "@daily".
+	Cron string
+	// TimeZone is the scheduler's IANA time zone, such as "Europe/Berlin". The default is UTC.
+	TimeZone string
+	// Start is when the scheduler started the job. The default is now. Set it if you retry a call,
+	// so that the retry gets the same run ID.
+	Start time.Time
+}
+
+// Status is what the cluster knows about a run ID.
+type Status struct {
+	// ID is the normalized run ID. Timestamps have the form 2027-01-31T02:00:00Z.
+	ID string
+	// Next is the following scheduled time. Only Resolve sets it.
+	Next time.Time
+	// Run is nil if the ID has no record.
+	Run *Run
+}
+
+// Succeeded reports whether the latest attempt has succeeded.
+func (s Status) Succeeded() bool { return s.Run != nil && s.Run.State == Succeeded }
+
+// Get looks up a run ID without acquiring the lock. It returns client.ErrInvalid for an invalid ID,
+// and the errors of client.Client.GetLock.
+func Get(ctx context.Context, c *client.Client, path, id string) (Status, error) {
+	return get(ctx, c, &lockstepv1.GetRun{Path: path, Id: id})
+}
+
+// Resolve is like [Get] for the most recent scheduled time. It returns client.ErrInvalid for an
+// invalid schedule or time zone, or a start time that is far from the server's clock.
+func Resolve(ctx context.Context, c *client.Client, path string, s Schedule) (Status, error) {
+	if s.Start.IsZero() {
+		s.Start = backend.Of(c).Now()
+	}
+	start := s.Start.UTC().Format(time.RFC3339Nano)
+	return get(ctx, c, &lockstepv1.GetRun{Path: path, Schedule: s.Cron, TimeZone: s.TimeZone, StartTime: start})
+}
+
+func get(ctx context.Context, c *client.Client, m *lockstepv1.GetRun) (Status, error) {
+	const op = "look up a run of"
+	api := backend.Of(c)
+	if err := cmp.Or(
+		api.CheckString("", "the run ID", m.GetId()),
+		api.CheckString("", "the schedule", m.GetSchedule()),
+		api.CheckString("", "the time zone", m.GetTimeZone()),
+	); err != nil {
+		return Status{}, err
+	}
+	response, _, err := api.ReadAtOwner(ctx, op, m.GetPath(), nil /* opts */, func(backend.ReadParams) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRun{GetRun: m}}
+	})
+	if err != nil {
+		return Status{}, err
+	}
+	info := response.GetRunInfo()
+	status := Status{ID: info.GetId(), Next: timeOf(info.GetNextTime())}
+	if info.GetRun() != nil {
+		status.Run = new(runOf(info.GetRun()))
+	}
+	return status, nil
+}
+
+// List returns the runs of the jobs at and below prefix, ordered by path. A job's named runs come
+// first, then its scheduled runs from oldest to newest. The errors are those of
+// client.Client.ListLocks.
+func List(ctx context.Context, from client.Target, prefix string, opts ...client.ReadOption) ([]Run, client.ReadInfo, error) {
+	list := backend.Of(from).ListRuns(ctx, prefix, opts)
+	var runs []Run
+	for m, err := range list.All() {
+		if err != nil {
+			return nil, client.ReadInfo{}, err
+		}
+		runs = append(runs, runOf(m))
+	}
+	return runs, list.Read(), nil
+}
+
+// Delete deletes a run's record, so that its ID can run again, and reports whether there was one. It
+// needs the force permission. It returns client.ReasonRunActive if the run is still running, and
+// client.ReasonRunUnknown if another attempt started during the call.
+func Delete(ctx context.Context, c *client.Client, path, id string) (deleted bool, err error) {
+	status, err := Get(ctx, c, path, id)
+	if err != nil || status.Run == nil {
+		return false, err
+	}
+	m := &lockstepv1.DeleteRun{Path: path, Id: status.ID, Token: uint64(status.Run.Token)}
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_DeleteRun{DeleteRun: m}}
+	_, err = backend.Of(c).SendToOwner(ctx, "delete a run of", path, frame)
+	return err == nil, err
+}
