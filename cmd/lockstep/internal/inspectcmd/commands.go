@@ -12,6 +12,7 @@ func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
 		locksCommand(conn, out),
 		waitersCommand(conn, out),
 		sessionsCommand(conn, out),
+		runsCommand(conn, out),
 		explainCommand(conn, out),
 		demoCommand(conn, out),
 		deadlocksCommand(conn, out),
