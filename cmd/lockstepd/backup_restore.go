@@ -235,7 +235,8 @@ func restoredText(s *nodeconfig.Loaded, h backup.Header, begun recovery.Begun, k
 	text := fmt.Sprintf("Restored cluster %s on %s, as it was at %s, to %s.\nIt begins epoch %d with ID %s. Its first fencing token is %d.\n"+
 		"If a resource has seen a higher token, an earlier restore ran with a clock that was ahead. Then empty the directory, and\n"+
 		"restore again with --above-token and that token.\n"+
-		"Certificates and passwords that were revoked after the backup work again: revoke them again.\n\n",
+		"Certificates and passwords that were revoked after the backup work again: revoke them again.\n"+
+		"Runs that started after the backup are forgotten, so run-once jobs may run again: check `lockstep runs`.\n\n",
 		s.Cluster, s.Node, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
 	text += begun.Kept.Explain(keepLeases) + "\n"
 	if h.Leases > 0 {

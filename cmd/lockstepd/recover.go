@@ -115,6 +115,7 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, accep
 	}
 	fmt.Fprintf(out, `
 Everything that the cluster did after this entry is lost: locks that were granted or released, and values.
+Later runs are forgotten too, so run-once jobs may run again.
 If another node has its disk, run this command there, too, and continue on the node whose log ends last.
 `)
 	if !accept {
