@@ -24,7 +24,7 @@ func exits(t *testing.T, c *harness.Cluster, code int, output string, args ...st
 	assert.Regexp(t, output, out, args)
 }
 
-// dailyFromNow returns a schedule whose nearest time is this minute, and its run ID.
+// dailyFromNow returns a schedule whose most recent time is this minute, and its run ID.
 func dailyFromNow() (expression, runID string) {
 	now := time.Now().UTC().Truncate(time.Minute)
 	return now.Format("4 15 * * *"), now.Format(time.RFC3339)
@@ -34,15 +34,19 @@ func TestOnceRejects(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	for flags, message := range map[string]string{
-		"--once=":                                        "invalid run ID",
-		"--retry":                                        "needs --once",
-		"--once=1,--once-per=@daily":                     "choose one",
-		"--once=1,--time-zone=UTC":                       "needs --once-per",
-		"--once=1,--shared":                              "must be exclusive",
-		"--once=1,--permits=1/2":                         "must be exclusive",
-		"--once=1,--reentrant":                           "lock of its own",
-		"--once-per=0 0 30 2 *,--time-zone=UTC":          "never fires",
-		"--once-per=0 2 * * *,--time-zone=Europe/Berlin": "ambiguous",
+		"--once=":                               "--once is empty",
+		"--once-per=":                           "--once-per is empty",
+		"--once=2020-01-01T02:00:00":            "without a time zone",
+		"--once=1,--retain=0s":                  "not positive",
+		"--rerun":                               "needs --once",
+		"--retry":                               "needs --once",
+		"--once=1,--once-per=@daily":            "choose one",
+		"--once=1,--time-zone=UTC":              "needs --once-per",
+		"--once=1,--shared":                     "must be exclusive",
+		"--once=1,--permits=1/2":                "must be exclusive",
+		"--once=1,--reentrant":                  "lock of its own",
+		"--once-per=0 0 30 2 *,--time-zone=UTC": "never fires",
+		"--once-per=0 2 * * *,--time-zone=Mars": "unknown time zone",
 	} {
 		exits(t, c, 64, message, slices.Concat([]string{"lock", "/job"}, strings.Split(flags, ","), []string{"--", "true"})...)
 	}
@@ -57,11 +61,48 @@ func TestOnceRejects(t *testing.T) {
 	_, err := c.Client(t).Acquire(t.Context(), "/job") // an overrun
 	require.NoError(t, err)
 	exits(t, c, 0, "", "lock", "/job", "--once", "1", "--retry", "--", "false")
-	exits(t, c, 75, "has not started", "lock", "/job", "--once-per", "*/6 * * * * *", "--time-zone", "UTC", "--", "true")
+	exits(t, c, 75, "has not started", "lock", "/job", "--once-per", "0 2 * * *", "--time-zone", "Europe/Berlin", "--wait", "1s", "--", "true")
+}
 
-	exits(t, c, 0, "", "set", "/config", "100")
-	exits(t, c, 65, "not a record of run IDs", "lock", "/config", "--once", "1", "--", "true")
-	exits(t, c, 0, "^100$", "get", "/config")
+func TestOncePerWaitsUntilTheNextScheduledTime(t *testing.T) {
+	testenv.Slow(t, "waits for the next minute")
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	_, err := c.Client(t).Acquire(t.Context(), "/job")
+	require.NoError(t, err)
+	next := time.Now().Truncate(time.Minute).Add(time.Minute)
+	p := c.CLI(t, "lock", "/job", "--once-per", "* * * * *", "--time-zone", "UTC", "--", "true")
+	require.Eventually(t, p.Ended, 3*time.Minute, 100*time.Millisecond)
+	assert.Equal(t, 75, p.Wait(t), p.Output())
+	assert.Less(t, time.Until(next), time.Second)
+}
+
+func TestRunHistory(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	const id = "2020-01-01T02:00:00Z"
+	exits(t, c, 0, "No runs", "runs")
+	exits(t, c, 0, "^"+id+"$", "lock", "/job", "--once", "2020-01-01 03:00:00+01:00", "--", "printenv", "LOCKSTEP_RUN_ID")
+	exits(t, c, 0, "^$", "lock", "/job", "--once", id, "--", "echo", "again")
+	exits(t, c, 0, "^again$", "lock", "/job", "--once", id, "--rerun", "--", "echo", "again")
+	exits(t, c, 75, "in progress", "lock", "/job/a", "--once", "v1", "--retain", "1h", "--",
+		harness.Binary(t, "lockstep"), "runs", "delete", "/job/a", "v1")
+	exits(t, c, 0, id+` +succeeded .* 2\n/job/a +v1 +failed .* 1$`, "runs", "/job")
+	exits(t, c, 0, `ATTEMPTS\n/job/a `, "runs", "--limit", "1")
+	exits(t, c, 0, `(?s)"state": "failed".*"retention_ns": 3600000000000`, "runs", "/job/a", "-o", "json")
+	exits(t, c, 0, "Deleted", "runs", "delete", "/job", id)
+	exits(t, c, 1, "has no run", "runs", "delete", "/job", id)
+	exits(t, c, 0, "^again$", "lock", "/job", "--once", id, "--", "echo", "again")
+}
+
+func TestOnceFailsARunThatExitsCleanlyOnASignal(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	p := c.CLI(t, "lock", "/job", "--once", "1", "--", "sh", "-c", "trap 'exit 0' TERM; echo working; while :; do sleep 0.1; done")
+	p.Line(t, "working")
+	p.Signal(t, syscall.SIGTERM)
+	assert.Equal(t, 128+int(syscall.SIGTERM), p.Wait(t), p.Output())
+	exits(t, c, 65, "has failed", "lock", "/job", "--once", "1", "--", "true")
 }
 
 func TestOnceAndJoinOutliveTheirHosts(t *testing.T) {
@@ -87,7 +128,7 @@ func TestOnceAndJoinOutliveTheirHosts(t *testing.T) {
 	for _, p := range hosts["frozen"] {
 		assert.Equal(t, 76, p.Wait(t), p.Output())
 	}
-	exits(t, c, 0, "done 1 ", "get", "/frozen")
+	exits(t, c, 0, "1 +succeeded ", "runs", "/frozen")
 }
 
 func TestOnceAndFollowOutliveAnOutage(t *testing.T) {
@@ -106,7 +147,9 @@ func TestOnceAndFollowOutliveAnOutage(t *testing.T) {
 	assert.Zero(t, one.Wait(t), one.Output())
 	assert.Zero(t, other.Wait(t), other.Output())
 	assert.Equal(t, 1, strings.Count(one.Output()+other.Output(), "working"))
-	follower.Line(t, `{"path":"/job","value":{"text":"lockstep runs 1\ndone `+runID)
+	exits(t, c, 0, runID+" +succeeded ", "runs", "/job")
+	exits(t, c, 0, "", "set", "/job", "back")
+	follower.Line(t, `{"path":"/job","value":{"text":"back"`)
 }
 
 func TestJoinWaitsForTheGateAndRejectsANameInUse(t *testing.T) {

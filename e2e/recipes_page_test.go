@@ -114,10 +114,10 @@ func TestCurlAndGoShareARate(t *testing.T) {
 	curl := func(call string) string {
 		return clientScript(t, filepath.Join(c.Data, "client"), strings.TrimSpace(call)+" || true")
 	}
-	require.NoError(t, ratelimit.New(c.Client(t), "/rates/mail", 100, time.Minute).Wait(t.Context(), 99))
-	assert.Contains(t, curl(strings.NewReplacer("60000", "1000", "60100", "1100").Replace(call)), "error: 400")
-	assert.Contains(t, curl(call), `"token"`)
-	assert.Contains(t, curl(call), "error: 409")
+	call = strings.Replace(call, "60000", "86400000", 1) // no permit refills during the test
+	require.NoError(t, ratelimit.New(c.Client(t), "/rates/mail", 100, 24*time.Hour).Wait(t.Context(), 99))
+	assert.Regexp(t, `"allowed": *true`, curl(call))
+	assert.Regexp(t, `"allowed": *false`, curl(call))
 }
 
 func TestATickInTheJobsTransactionCountsOnce(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/client/once"
 	"lockstep/e2e/harness"
 	"lockstep/internal/testenv"
 )
@@ -167,7 +168,10 @@ func (p *place) onlyOneRuns(t *testing.T, path, want string, start func() *harne
 	}
 	assert.Regexp(t, "^"+want+"$", output)
 	assert.Len(t, p.log(t), 1)
-	code, out := p.c.Run(t, "set", path, "") // the next recipe may have the same run ID
+	runs, _, err := once.List(t.Context(), p.c.Client(t), path)
+	require.NoError(t, err)
+	require.Len(t, runs, 1)
+	code, out := p.c.Run(t, "runs", "delete", path, runs[0].ID) // the next recipe may have the same run ID
 	require.Zero(t, code, out)
 }
 

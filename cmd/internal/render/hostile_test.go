@@ -38,8 +38,8 @@ var writers = map[string]any{
 		return Fprintf(w, "%s\n", Blocked(x, waiter))
 	},
 	"WriteHistory": WriteHistory, "WriteLocks": WriteLocks, "WriteSessions": WriteSessions,
-	"WriteWaitGraph": WriteWaitGraph,
-	"WriteWaiters":   WriteWaiters, "WriteMembers": WriteMembers, "WriteReleased": WriteReleased, "WriteRules": WriteRules,
+	"WriteWaitGraph": WriteWaitGraph, "WriteRuns": WriteRuns,
+	"WriteWaiters": WriteWaiters, "WriteMembers": WriteMembers, "WriteReleased": WriteReleased, "WriteRules": WriteRules,
 	"WriteUsage": WriteUsage, "WriteLeftovers": WriteLeftovers,
 	"WriteDeadlocks": WriteDeadlocks, "WriteStatus": WriteStatus, "WriteTop": WriteTop,
 	"WriteRoutes": WriteRoutes, "WriteMoves": WriteMoves, "WriteParts": WriteParts,
