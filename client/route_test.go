@@ -116,7 +116,7 @@ func (f *federated) divide() {
 	var err error
 	drain.Number, err = a.Drain(ctx, drain, time.Minute)
 	require.NoError(t, err)
-	values, err := a.RangeValues(ctx, drain.Range, "")
+	values, err := a.RangeValues(ctx, drain.Range, admin.RecordKey{})
 	require.NoError(t, err)
 	require.NoError(t, b.SetRoutes(ctx, tableOf(a), true /* confirm */))
 	require.NoError(t, b.CopyValues(ctx, drain.Range, drain.Number, values.Page))

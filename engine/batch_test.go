@@ -74,7 +74,7 @@ func everyCommand() []Command {
 		&Spread{Request: r, Path: "/a"},
 		&Drain{Request: r, Range: rangeOf("/a@16+8"), To: "b", Number: 5, For: 1},
 		&TransferRange{Request: r, Number: 5, Digest: 6},
-		&CopyValues{Request: r, Range: rangeOf("/a"), Number: 5, Values: []CopiedValue{{"/a", "v", 4, "p"}}},
+		&CopyValues{Request: r, Range: rangeOf("/a"), Number: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}}},
 	}
 }
 

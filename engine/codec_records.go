@@ -9,7 +9,7 @@ import (
 const (
 	minRulesBytes       = 8
 	minPermissionsBytes = 3
-	minQuotaBytes       = 8
+	minQuotaBytes       = 10
 	minPasswordBytes    = 39
 	minRevokedBytes     = 3
 	minDeadlockBytes    = 5
@@ -26,12 +26,14 @@ const (
 type recordCounts struct {
 	acl                                                     bool
 	left, sessions, locks, waiters, pendingChecks, receipts uint64
+	keyed, rateReceipts                                     uint64
 }
 
 func (st *state) recordCounts() recordCounts {
 	return recordCounts{
 		acl: st.acl != nil, left: uint64(st.left.Len()), sessions: uint64(st.sessions.Len()), locks: uint64(st.locks.Len()),
 		waiters: uint64(st.waiting.Len()), pendingChecks: uint64(st.pendingChecks.Len()), receipts: uint64(st.receipts.Len()),
+		keyed: uint64(st.records.Len()), rateReceipts: uint64(st.rateReceipts.Len()),
 	}
 }
 
@@ -57,7 +59,7 @@ func (x codec) header(st *state, n *recordCounts) codec {
 	}
 	x = x.waiter(&st.recheck.next).waiter(&st.recheck.again).waiter(&st.requeued.next).waiter(&st.requeued.again)
 	x = x.bool(&n.acl).uint(&n.left).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.pendingChecks).uint(&n.receipts)
-	return x.federation(st)
+	return x.uint(&n.keyed).uint(&n.rateReceipts).uint(&st.lastArrival).federation(st)
 }
 
 func (x codec) allRules(st *state) codec {
@@ -102,7 +104,7 @@ func (x codec) accessList(l *authz.List) codec {
 	for i := range l.Quotas {
 		q := &l.Quotas[i]
 		x = x.string(&q.Principal).string(&q.Namespace).uint32(&q.Sessions).uint32(&q.Locks).uint32(&q.Waiters).uint32(&q.Watches)
-		x = x.uint32(&q.Requests).uint32(&q.PriorityBelow)
+		x = x.uint32(&q.Requests).uint32(&q.PriorityBelow).uint32(&q.Limiters).uint32(&q.Runs)
 	}
 	x = elements(x, &l.Revoked, minRevokedBytes)
 	for i := range l.Revoked {

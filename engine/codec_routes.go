@@ -6,7 +6,7 @@ import "lockstep/api/routes"
 const (
 	minRouteBytes       = 5
 	minClusterBytes     = 5
-	minCopiedValueBytes = 4
+	minCopiedValueBytes = 11
 	minCopyMarkBytes    = 4
 )
 
@@ -37,7 +37,10 @@ func (x codec) table(t *routes.Table) codec {
 }
 
 func (x codec) copiedValue(v *CopiedValue) codec {
-	return x.string(&v.Path).string(&v.Data).version(&v.Version).string(&v.Principal)
+	x = x.string(&v.Path).string(&v.Data).version(&v.Version).string(&v.Principal).byte((*byte)(&v.Kind)).string(&v.ID)
+	x = optional(x, &v.Bucket, codec.bucket)
+	x = optional(x, &v.Run, codec.run)
+	return x.string(&v.NonceHash).duration(&v.ExpiresIn).string(&v.Floor)
 }
 
 func (x codec) copiedValues(values *[]CopiedValue) codec {

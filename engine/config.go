@@ -34,4 +34,6 @@ type Counts struct {
 	Waiters uint64
 	// Values counts the locks that have a value.
 	Values uint64
+	// These count what the methods of Limits with the same names limit.
+	Limiters, RateReceipts, RateWaiters, Runs uint64
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"lockstep/api/routes"
 	"lockstep/engine/authz"
@@ -29,17 +30,27 @@ type CopyValues struct {
 	// Number is that of the source's drain. To delete values, it is the counter of the range's owner at a time without a drain.
 	// The cluster rejects a lower number than it has seen for a path, so the pages of a stalled mover change nothing.
 	Number Token
-	// Values is sorted by path. It may be empty.
+	// Values is sorted by kind, path and ID. It may be empty.
 	Values []CopiedValue
 }
 
-// CopiedValue is a value on its way between clusters. Without Data, it deletes the value at Path.
+// CopiedValue is a value or a keyed record on its way between clusters. Without content, it is a
+// deletion.
 type CopiedValue struct {
 	Path    string
 	Data    string
 	Version Version
 	// Principal is charged for it.
 	Principal string
+
+	// The other fields are for keyed records. lockstep.v1.CopiedValue describes them.
+	Kind      RecordKind
+	ID        string
+	Bucket    *Bucket
+	Run       *Run
+	NonceHash string
+	ExpiresIn time.Duration
+	Floor     string
 }
 
 type copyMark struct {
@@ -54,11 +65,13 @@ func (c *CopyValues) check() string {
 		return fmt.Sprintf("a copy may have %d values, and a number of 53 bits", MaxCopiedValues)
 	}
 	for i, v := range c.Values {
-		if wrong := firstOf(checkPath(v.Path), checkPrincipal(v.Principal)); wrong != "" {
+		if wrong := firstOf(checkPath(v.Path), checkPrincipal(v.Principal), v.checkRecord()); wrong != "" {
 			return wrong
 		}
 		switch {
-		case i > 0 && v.Path <= c.Values[i-1].Path:
+		case v.Run != nil && v.Run.State == RunRunning:
+			return "a running run cannot be copied"
+		case i > 0 && v.key().compare(c.Values[i-1].key()) <= 0:
 			return "the paths of the values must be in ascending order"
 		case len(v.Data) > MaxValueBytes || (v.Data == "") != (v.Version == 0) || Token(v.Version) >= FirstToken(MaxEpoch):
 			return fmt.Sprintf("a value has 1 to %d bytes and a version of 53 bits, or neither", MaxValueBytes)
@@ -87,6 +100,10 @@ func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
 	}
 	e.federation = &next
 	for _, v := range c.Values {
+		if v.Kind != 0 {
+			e.putCopiedRecord(&v)
+			continue
+		}
 		l := e.lockAt(v.Path)
 		if v.Data == "" {
 			e.putValue(l, nil, nil)
@@ -111,6 +128,9 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	for _, v := range c.Values {
 		outdated = outdated || !table.Routes.Contains(c.Range, v.Path) ||
 			slices.ContainsFunc(later, func(m copyMark) bool { return table.Routes.Contains(m.Range, v.Path) })
+		if v.Kind != 0 {
+			continue
+		}
 		l, found := e.findLock(v.Path)
 		if !found && v.Data != "" {
 			records++
@@ -125,7 +145,7 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	case int(e.valueBytes)+bytes > int(e.limits.ValueBytes):
 		return e.exhausted(limitValues)
 	}
-	return nil
+	return e.checkCopiedRecords(c.Values)
 }
 
 // unreached returns the marks that reject more pages than the routes alone.
@@ -144,6 +164,9 @@ type RangeSummary struct {
 	Values, ValueBytes, Digest uint64
 	// FreeLocks and FreeValueBytes are what the whole cluster still has room for.
 	FreeLocks, FreeValueBytes uint64
+	// Digest also covers the Runs. It omits the Limiters, which keep refilling in both clusters.
+	Limiters, Runs         uint64
+	FreeLimiters, FreeRuns uint64
 }
 
 // inRange yields the records of a range after a path. The cluster must have a table.
@@ -162,11 +185,18 @@ func (v *View) copyOf(l *lock) CopiedValue {
 	return CopiedValue{Path: l.path, Data: l.value.Data, Version: l.value.Version, Principal: principal}
 }
 
-// ValuesIn yields the values of a range after a path, by path. The cluster must have a table.
-func (v *View) ValuesIn(r routes.Range, after string) iter.Seq[CopiedValue] {
+// ValuesIn yields the values and then the keyed records of a range, after a key. The cluster must have a table.
+func (v *View) ValuesIn(r routes.Range, after RecordKey) iter.Seq[CopiedValue] {
 	return func(yield func(CopiedValue) bool) {
-		for l := range v.inRange(r, after) {
-			if l.value != nil && !yield(v.copyOf(l)) {
+		if after.Kind == 0 {
+			for l := range v.inRange(r, after.Path) {
+				if l.value != nil && !yield(v.copyOf(l)) {
+					return
+				}
+			}
+		}
+		for record := range v.recordsInRange(r, after) {
+			if !yield(record.copyAt(v.time)) {
 				return
 			}
 		}
@@ -189,6 +219,20 @@ func (v *View) Summarize(r routes.Range) RangeSummary {
 			s.Digest = fingerprint.Of(s.Digest, encoded)
 		}
 	}
+	for record := range v.recordsInRange(r, RecordKey{}) {
+		if record.key.Kind == RecordLimiter {
+			s.Limiters++
+			continue
+		}
+		run := record.copyAt(v.time)
+		run.ExpiresIn = 0 // it depends on the cluster's log time
+		encoded = writer(encoded[:0]).copiedValue(&run).data
+		s.Runs++
+		s.Digest = fingerprint.Of(s.Digest, encoded)
+	}
+	limiters, runs := v.recordTotals()
+	s.FreeLimiters = v.limits.Limiters() - uint64(limiters)
+	s.FreeRuns = v.limits.Runs() - uint64(runs)
 	return s
 }
 

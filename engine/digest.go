@@ -16,6 +16,8 @@ const (
 	seedLeft         = 6
 	seedPendingCheck = 7
 	seedReceipt      = 8
+	seedKeyed        = 9
+	seedRateReceipt  = 10
 )
 
 // unsettled is the number of changed records at which Apply updates the sum. It bounds the cost of
@@ -29,6 +31,7 @@ type digest struct {
 	sum      uint64
 	sessions []*session
 	locks    []*lock
+	records  []*keyedRecord
 }
 
 // session subtracts the fingerprint of a session. It must be called before each change, with the
@@ -56,6 +59,21 @@ func (d *digest) lock(l *lock) {
 	d.locks[l.dirty-1] = l
 }
 
+// keyed subtracts the fingerprint of a keyed record, as session does.
+func (d *digest) keyed(r *keyedRecord) {
+	if r.dirty == 0 {
+		d.sum -= r.sum
+		r.sum = 0
+		d.records = append(d.records, r)
+		r.dirty = uint32(len(d.records))
+		return
+	}
+	d.records[r.dirty-1] = r
+}
+
+// dropKeyed removes a deleted record from the list. Its fingerprint has already been subtracted.
+func (d *digest) dropKeyed(r *keyedRecord) { d.records[r.dirty-1] = nil }
+
 // dropSession removes a deleted record from the list. Its fingerprint has already been subtracted.
 func (d *digest) dropSession(s *session) { d.sessions[s.dirty-1] = nil }
 
@@ -64,7 +82,7 @@ func (d *digest) dropLock(l *lock) { d.locks[l.dirty-1] = nil }
 
 // settle updates the sum if the list has become long.
 func (d *digest) settle(scratch *[]byte) {
-	if len(d.sessions)+len(d.locks) > unsettled {
+	if len(d.sessions)+len(d.locks)+len(d.records) > unsettled {
 		d.add(scratch)
 	}
 }
@@ -88,6 +106,16 @@ func (d *digest) add(scratch *[]byte) {
 		l.sum, l.dirty = fingerprint.Of(seedLock, buf), 0
 		d.sum += l.sum
 	}
+	for _, r := range d.records {
+		if r == nil {
+			continue
+		}
+		buf = writer(buf[:0]).keyedRecord(r).data
+		r.sum, r.dirty = fingerprint.Of(seedKeyed, buf), 0
+		d.sum += r.sum
+	}
+	clear(d.records)
+	d.records = d.records[:0]
 	clear(d.sessions)
 	clear(d.locks)
 	d.sessions, d.locks = d.sessions[:0], d.locks[:0]

@@ -31,7 +31,7 @@ func (w *world) routesOne(t *rapid.T) Command {
 	case kind < 7:
 		return &Spread{Request: header, Path: "/a"}
 	case kind < 8:
-		value := oneOf(t, []CopiedValue{{Path: path}, {path, "12345", Version(last + 2), "r"}}, "value")
+		value := oneOf(t, []CopiedValue{{Path: path}, {Path: path, Data: "12345", Version: Version(last + 2), Principal: "r"}}, "value")
 		return &CopyValues{Request: header, Range: r, Number: last, Values: []CopiedValue{value}}
 	}
 	back := *table

@@ -86,5 +86,13 @@ func (e *Engine) NextDue() (LogTime, bool) {
 	if d := e.Draining(); d.Number != 0 && (!found || d.Until < due) {
 		due, found = d.Until, true
 	}
+	if next, _, some := e.expiries.Min(); some && (!found || next.at < due) {
+		due, found = next.at, true
+	}
+	if e.rateReceipts.Len() > 0 {
+		if at := expiryAfter(e.rateReceipts.Oldest().at, ReceiptsKept); !found || at < due {
+			due, found = at, true
+		}
+	}
 	return due, found
 }

@@ -31,6 +31,10 @@ type Engine struct {
 	carriers cow.Tree[WaiterID, *waiter]
 	// checkOrder holds the pending checks in the order in which they are examined.
 	checkOrder cow.Tree[checkKey, struct{}]
+	// expiries holds the keyed records that expire, and running the running runs by their grants.
+	expiries         cow.Tree[expiryKey, struct{}]
+	running          map[Token]RecordKey
+	rateReceiptIndex receiptIndex
 
 	digest digest
 
@@ -39,6 +43,7 @@ type Engine struct {
 	// Events of the current entry, the number of the command being executed, and what remains of the
 	// entry's budgets.
 	events      []Event
+	runChanges  []RunChange
 	command     uint32
 	freeable    uint32
 	searchSteps int
@@ -100,6 +105,8 @@ func newEngine(st state) *Engine {
 		ready:         cow.New[queue.Key, *waiter](queue.Key.Compare),
 		carriers:      cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
 		checkOrder:    cow.New[checkKey, struct{}](checkKey.compare),
+		expiries:      cow.New[expiryKey, struct{}](expiryKey.compare),
+		running:       make(map[Token]RecordKey),
 	}
 }
 
@@ -125,6 +132,7 @@ func (e *Engine) Apply(entry Entry) Outcome {
 		e.events = make([]Event, 0, len(entry.Commands)+1)
 	}
 	e.events = e.events[:0]
+	e.runChanges = nil
 	e.freeable = e.limits.FreedPerEntry
 	e.searchSteps = e.budgets.searchSteps
 	e.moves = e.budgets.moves
@@ -135,7 +143,7 @@ func (e *Engine) Apply(entry Entry) Outcome {
 	e.step(func() { results = e.executeAll(entry.Commands) })
 
 	e.digest.settle(&e.scratch)
-	return Outcome{Results: results, Events: e.events}
+	return Outcome{Results: results, Events: e.events, Runs: e.runChanges}
 }
 
 // catchUp does the work that time or earlier entries have left. before is the log time of the previous entry.
@@ -151,6 +159,8 @@ func (e *Engine) catchUp(before LogTime) {
 	e.searchMore(before) // it has budgets of search steps of its own
 	e.endEmptyLeases()
 	e.forgetReceipts()
+	e.forgetRateReceipts()
+	e.expireRecords()
 }
 
 // step runs one step of an entry. The step has the moves that the steps before it have left, and at least an eighth of the

@@ -21,4 +21,6 @@ type Outcome struct {
 	// Events are in order of Position. They are valid until the next entry is applied; copy an
 	// event to keep it longer.
 	Events []Event
+	// Runs holds the changes of run records, in order.
+	Runs []RunChange
 }

@@ -149,6 +149,7 @@ func (e *Engine) dropGrant(s *session, l *lock, g *grant) (u *user) {
 	}
 	e.charge(u, -shareOf(l.path), -g.memory())
 	e.grants--
+	e.interruptRun(g.token)
 	if g.terms().until != 0 {
 		e.due.Delete(0, dueKey{g.terms().until, g.since()})
 	}

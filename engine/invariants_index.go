@@ -160,6 +160,12 @@ func digestIsTheSum(e *Engine) error {
 	for _, r := range e.receipts.All() {
 		sum += fingerprint.Of(seedReceipt, appendReceipt(buf[:0], r))
 	}
+	for _, r := range e.records.All() {
+		sum += fingerprint.Of(seedKeyed, writer(buf[:0]).keyedRecord(r).data)
+	}
+	for _, r := range e.rateReceipts.All() {
+		sum += e.sumOfRateReceipt(r)
+	}
 	if e.acl != nil {
 		sum += fingerprint.Of(seedACL, appendACL(buf[:0], e.acl))
 	}

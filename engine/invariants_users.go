@@ -21,6 +21,7 @@ func usersAreCharged(e *Engine) error {
 		c.of(r.principal).receipts++
 		c.charge(c.of(r.principal), 0, r.memory())
 	}
+	c.keyedRecords()
 	for path := range e.rules.All() {
 		c.maker(Leftover{Path: path, Kind: LeftoverRules})
 	}
@@ -35,7 +36,8 @@ func usersAreCharged(e *Engine) error {
 	}
 	for principal, u := range e.users {
 		has := c.of(principal)
-		if u.Usage != has.Usage || u.share != has.share || u.receipts != has.receipts || u.unclaimed != has.unclaimed {
+		if u.Usage != has.Usage || u.share != has.share || u.receipts != has.receipts || u.unclaimed != has.unclaimed ||
+			u.rateWaiters != has.rateWaiters || u.rateReceipts != has.rateReceipts {
 			return violated("%q is charged for %+v, share %d; it has %+v, share %d", principal, u.Usage, u.share, has.Usage, has.share)
 		}
 	}
@@ -117,5 +119,17 @@ func (c *census) lock(l *lock) {
 			u.ValueBytes += int(l.valueBytes())
 			c.charge(u, shareOf(l.path), 0)
 		}
+	}
+}
+
+func (c *census) keyedRecords() {
+	for key, r := range c.records.All() {
+		*c.of(r.principal).recordsOf(key.Kind)++
+		for _, w := range r.waiters {
+			c.of(w.principal).rateWaiters++
+		}
+	}
+	for _, r := range c.rateReceipts.All() {
+		c.of(r.principal).rateReceipts++
 	}
 }

@@ -85,7 +85,27 @@ const (
 	// ClaimWithin is how long a lease that had to wait lasts after the last retry of its request, until it is claimed.
 	ClaimWithin = 10 * time.Second
 	// ReceiptsKept is how long the engine remembers a secret after its lease has ended or was rejected.
+	// It is also the retry window of rate limit requests.
 	ReceiptsKept = 30 * time.Second
+
+	// MaxLimitsAtOnce limits the rate limits in one request.
+	MaxLimitsAtOnce = 8
+	// MaxRate limits rates and bursts. Every JSON parser reads such numbers exactly.
+	MaxRate uint64 = 1e15
+	// MinPeriod and MaxPeriod limit a rate's period. MaxPeriod also limits a burst's refill time.
+	MinPeriod = time.Millisecond
+	MaxPeriod = 10 * 366 * 24 * time.Hour
+	// MaxRateWaiters limits a rate limiter's queue. Further callers poll without a place.
+	MaxRateWaiters = 1024
+	// MaxPollInterval limits the time between the polls of a rate limiter's waiter. The waiter loses its
+	// place if it is PollGrace late.
+	MaxPollInterval = 5 * time.Second
+	PollGrace       = 3 * time.Second
+	// HashTextBytes limits the hashes of limiter keys and run nonces.
+	HashTextBytes = 32
+	// MaxRunIDBytes limits a run ID, and MaxRetention its retention.
+	MaxRunIDBytes = 256
+	MaxRetention  = MaxPeriod
 )
 
 // Limits bound the size of a partition and the work of one entry. They are part of the replicated
@@ -128,6 +148,28 @@ func (l *Limits) all() [8]*uint32 {
 
 // WaitingLeases bounds the leases of one principal that wait or are not claimed yet. Each costs a command every few seconds.
 func (l Limits) WaitingLeases() uint32 { return (l.WaitsPerSession + 1) / 2 }
+
+// Limiters limits the rate limiters in use. Like the next limits, it scales with Locks but is a
+// separate budget.
+func (l Limits) Limiters() uint64 { return max(4, uint64(l.Locks)/2) }
+
+// RateReceipts limits the rate limit requests that are allowed within ReceiptsKept.
+func (l Limits) RateReceipts() uint64 { return max(64, 2*uint64(l.Locks)) }
+
+// RateWaiters limits the places in the queues of all rate limiters.
+func (l Limits) RateWaiters() uint64 { return max(8, uint64(l.Locks)/20) }
+
+// Runs limits the run records, including floors.
+func (l Limits) Runs() uint64 { return max(8, uint64(l.Locks)/2) }
+
+// scheduledRunsKept returns how many scheduled runs a job keeps while the cluster has this many run
+// records: 10,000 by default, or 1,000 above half the limit.
+func (l Limits) scheduledRunsKept(runs int) int {
+	if uint64(runs) > l.Runs()/2 {
+		return max(2, int(l.Runs()/1000))
+	}
+	return max(3, int(l.Runs()/100))
+}
 
 // DefaultLimits suits a partition on a machine with a few GB of memory.
 func DefaultLimits() Limits {

@@ -64,3 +64,9 @@ func (o CancelOutcome) String() string { return named(cancelOutcomeNames, uint8(
 
 // String returns the name of the reason.
 func (r Reason) String() string { return named(reasonNames, uint8(r)) }
+
+// String returns the name of the kind.
+func (k RecordKind) String() string { return named(recordKindNames, uint8(k)) }
+
+// String returns the name of the state.
+func (s RunState) String() string { return named(runStateNames, uint8(s)) }

@@ -27,5 +27,6 @@ func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndRea
 	})
 	g.session = 0
 	g.owner = 0
+	e.interruptRun(token)
 	return true
 }

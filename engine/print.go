@@ -183,6 +183,8 @@ func (u Usage) String() string {
 	p.number("rules", uint64(u.Rules))
 	p.number("values", uint64(u.Values))
 	p.number("bytes", uint64(u.ValueBytes))
+	p.number("limiters", uint64(u.Limiters))
+	p.number("runs", uint64(u.Runs))
 	p.number("memory", uint64(u.Memory))
 	return p.String()
 }
@@ -288,6 +290,9 @@ func (a *Rejected) String() string {
 	if a.Holder != nil {
 		p.word("holder: %v", *a.Holder)
 	}
+	if a.Run != nil {
+		p.word("%v", a.Run)
+	}
 	for _, l := range a.Links {
 		p.word("| %v", l)
 	}
@@ -315,3 +320,30 @@ func (c Cause) describe() string {
 }
 
 func (a *Drained) String() string { return fmt.Sprintf("drained number=%d", a.Number) }
+
+func (a *RateDecision) String() string {
+	var p printer
+	switch {
+	case a.Allowed:
+		p.word("allowed")
+	case a.Queued:
+		p.word("queued")
+	default:
+		p.word("denied")
+	}
+	p.word("remaining=%d", a.Remaining)
+	p.duration("retry after", a.RetryAfter)
+	return p.String()
+}
+
+// String formats a run: its job, ID and state, and its attempt.
+func (r Run) String() string {
+	var p printer
+	p.word("%s %s %v attempts=%d token=%d", r.Path, r.ID, r.State, r.Attempts, r.Token)
+	p.duration("duration", time.Duration(r.DurationMs)*time.Millisecond)
+	return p.String()
+}
+
+func (a *RunStarted) String() string { return "started " + a.Run.String() }
+
+func (a *RunFinished) String() string { return "finished " + a.Run.String() }

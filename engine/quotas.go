@@ -45,7 +45,7 @@ func (e *Engine) addsLocks(s *session, w *waiter) bool {
 func (e *Engine) overNamespaceQuota(namespace string, more func() int) Result {
 	quota, needs := uint32(0), 0
 	if e.acl != nil {
-		quota = e.acl.QuotaIn(namespace)
+		quota = e.acl.QuotaIn(namespace).Locks
 	}
 	if quota != 0 {
 		needs = more()

@@ -25,6 +25,7 @@ func (st *state) Leadership() Leadership { return st.leadership }
 
 // Counts returns the sizes of the state.
 func (st *state) Counts() Counts {
+	limiters, runs := st.recordTotals()
 	return Counts{
 		Sessions: uint64(st.sessions.Len() - st.leases),
 		Leases:   uint64(st.leases),
@@ -32,6 +33,11 @@ func (st *state) Counts() Counts {
 		Grants:   st.grants,
 		Waiters:  st.waiters,
 		Values:   st.values,
+
+		Limiters:     uint64(limiters),
+		RateReceipts: uint64(st.rateReceipts.Len()),
+		RateWaiters:  uint64(st.rateWaiters),
+		Runs:         uint64(runs),
 	}
 }
 

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"lockstep/internal/testprobe"
 )
@@ -23,6 +24,11 @@ const (
 	limitValued   = "locks with a value in a namespace whose hierarchy changes"
 	limitPriority = "priority"
 	limitRules    = "namespaces and locks with rules of their own"
+
+	limitLimiters     = "rate limiters"
+	limitRateReceipts = "recent rate limit requests"
+	limitRateWaiters  = "rate limit waiters"
+	limitRuns         = "run records"
 )
 
 // reject returns a rejection with the standard sentence for its reason.
@@ -102,7 +108,7 @@ func detail(reason Reason, c Cause) string {
 		if c.Limit == limitPlaces {
 			return "the request asks for too many locks, if those above them are counted: ask for fewer at once"
 		}
-		return "the limit on " + c.Limit + " is reached: try again later"
+		return "the limit on " + c.Limit + " is reached: " + remedyFor(c.Limit, "try again later")
 	case ReasonInvalid:
 		return "the request is not valid"
 	case ReasonStaleTerm:
@@ -112,7 +118,7 @@ func detail(reason Reason, c Cause) string {
 	case ReasonVersion:
 		return "the value has changed since it was read: read it again"
 	case ReasonNotExclusive:
-		return "only an exclusive grant may write the value, because others may be reading it: upgrade the grant first"
+		return "only an exclusive grant may write the value or start a run: upgrade the grant first"
 	case ReasonDeadlock:
 		return "of the requests that would wait for each other, this one is the youngest: release your locks, then try again"
 	case ReasonDied:
@@ -141,7 +147,8 @@ func detail(reason Reason, c Cause) string {
 		}
 		return "this principal lacks the permission " + c.describe() + ": ask an operator for it"
 	case ReasonQuota:
-		return fmt.Sprintf("the quota on %s (%d) is reached: release some, or ask an operator for a larger quota", c.Limit, c.Quota)
+		return fmt.Sprintf("the quota on %s (%d) is reached: %s, or ask an operator for a larger quota",
+			c.Limit, c.Quota, remedyFor(c.Limit, "release some"))
 	case ReasonMoved:
 		return "cluster " + c.Cluster + " owns the path: send the request there"
 	case ReasonMoving:
@@ -165,7 +172,27 @@ func detail(reason Reason, c Cause) string {
 		return "another caller has adopted the lease: only the adopter can use, extend or release it"
 	case ReasonSecretReused:
 		return "the secret was used for a different request: generate a new one for each"
+	case ReasonAlreadyRun:
+		return "the run ID has already started: skip the job, or request a retry or rerun with a new grant and nonce"
+	case ReasonRunTooOld:
+		return "the scheduled time is older than the job's history, so it may have run already: to run it anyway, use a named ID"
+	case ReasonRunActive:
+		return "a run of this job is still running: finish it, or wait until its lock is released"
+	case ReasonRunUnknown:
+		return "the attempt has no record: it never started, was deleted, or was followed by another attempt"
 	default:
 		return "rejected"
+	}
+}
+
+// remedyFor returns how to get below a limit on keyed records, or usual for any other limit.
+func remedyFor(limit, usual string) string {
+	switch {
+	case strings.HasPrefix(limit, limitRuns):
+		return "delete old runs"
+	case strings.HasPrefix(limit, limitLimiters):
+		return "wait until some have refilled"
+	default:
+		return usual
 	}
 }

@@ -35,7 +35,8 @@ func EpochOf(t Token) uint64 { return uint64(t / TokensPerEpoch) }
 // The clients of the old epoch cannot continue their sessions. Their grants stay until the sessions
 // expire, after a full TTL: by then, no client considers an old grant valid. Leases stay for at least
 // keepLeases (at most MaxHold), because they may have been extended after the state was saved.
-// Sessions without grants and all waiting requests are gone. Persistent grants, values and rules stay.
+// Sessions without grants and all waiting requests are gone. Persistent grants, values, rules,
+// rate limiters and run records stay.
 // Every later grant excludes all tokens of earlier epochs. No leadership has begun in the new epoch yet.
 func (e *Engine) Renew(epoch uint64, keepLeases time.Duration) (*View, error) {
 	after := FirstToken(epoch) - 1
@@ -67,6 +68,9 @@ func (e *Engine) Renew(epoch uint64, keepLeases time.Duration) (*View, error) {
 	for _, path := range idle {
 		e.locks.Delete(e.generation, path)
 		e.lastFound.note(path, nil)
+	}
+	for _, r := range e.records.All() {
+		e.dropRateWaiters(r, anyRateWaiter)
 	}
 	e.waiting = cow.New[WaiterID, *waiter](cmp.Compare[WaiterID])
 	e.inner = cow.New[innerKey, *waiter](innerKey.compare)

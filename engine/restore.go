@@ -87,6 +87,9 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if !e.restoreReceipts(s, counts.receipts) {
 		return nil, fmt.Errorf("%w: receipts", ErrCorrupt)
 	}
+	if !e.restoreKeyedRecords(s, counts.keyed) || !e.restoreRateReceipts(s, counts.rateReceipts) {
+		return nil, fmt.Errorf("%w: rate limits or runs", ErrCorrupt)
+	}
 	e.restoreStuck()
 	if err := s.end(); err != nil {
 		return nil, err

@@ -120,6 +120,8 @@ type Rejected struct {
 	// ReasonUpgradeConflict to the holder whose conversion waits. Otherwise it is nil: a session may keep many
 	// rejections for retries.
 	Holder *Grant
+	// Run is the record, with ReasonAlreadyRun.
+	Run *Run
 	Cause
 	// RetryAfter is set if it helps to retry later.
 	RetryAfter time.Duration

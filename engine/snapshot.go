@@ -12,12 +12,12 @@ import (
 
 // A snapshot consists of the magic, the version, the header record, the access control list if one
 // was ever set, what was left behind, the sessions by ID, the locks by path, the waiters by ID, the pending checks,
-// the receipts, the digest, and the CRC-32C of everything before it.
+// the receipts, the keyed records, the rate limit receipts, the digest, and the CRC-32C of everything before it.
 // Each record is preceded by its length.
 const (
 	snapshotMagic = "LKSN"
 	// snapshotVersion identifies the format. Lower numbers belong to pre-release builds.
-	snapshotVersion = 24
+	snapshotVersion = 25
 	// maxRecordBytes bounds a record. The largest possible record is a lock with as many holders as
 	// the limits allow.
 	maxRecordBytes = 32 << 20
@@ -62,6 +62,14 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	for _, r := range v.receipts.All() {
 		scratch = appendReceipt(scratch[:0], r)
 		s.record(seedReceipt, scratch)
+	}
+	for _, r := range v.records.All() {
+		scratch = writer(scratch[:0]).keyedRecord(r).data
+		s.record(seedKeyed, scratch)
+	}
+	for _, r := range v.rateReceipts.All() {
+		scratch = writer(scratch[:0]).rateReceipt(r).data
+		s.record(seedRateReceipt, scratch)
 	}
 	s.buf = binary.LittleEndian.AppendUint64(s.buf, s.digest)
 	s.flush()

@@ -26,6 +26,7 @@ type state struct {
 	lastWaiter  WaiterID
 	lastToken   Token
 	lastAge     uint64
+	lastArrival uint64
 
 	// deadlocks holds the last deadlocks, oldest first.
 	deadlocks []Deadlock
@@ -57,6 +58,11 @@ type state struct {
 	left cow.Tree[Leftover, string]
 	// receipts holds what became of the secrets that were used recently, the oldest first.
 	receipts cow.Queue[receipt]
+	// records holds the rate limiters, runs and floors. rateWaiters counts their waiters.
+	records     cow.Tree[RecordKey, *keyedRecord]
+	rateWaiters int
+	// rateReceipts holds the recent rate limit requests that had an effect, oldest first.
+	rateReceipts cow.Queue[rateReceipt]
 	// acl is nil if no access control list was ever set.
 	acl *acl
 	// federation is nil if the cluster has no table of routes.
@@ -74,6 +80,7 @@ func newState(epoch uint64, limits Limits) state {
 		rules:         cow.New[string, *rules](strings.Compare),
 		pendingChecks: cow.New[pendingCheck, round](pendingCheck.compare),
 		left:          cow.New[Leftover, string](Leftover.compare),
+		records:       cow.New[RecordKey, *keyedRecord](RecordKey.compare),
 	}
 }
 

@@ -118,6 +118,31 @@ func (*TransferRange) Kind() CommandKind { return KindTransferRange }
 // Kind returns KindCopyValues.
 func (*CopyValues) Kind() CommandKind { return KindCopyValues }
 
+// Kind returns KindTakePermits.
+func (*TakePermits) Kind() CommandKind { return KindTakePermits }
+
+func (*TakePermits) header() *Request { return nil }
+
+// Kind returns KindResetLimiter.
+func (*ResetLimiter) Kind() CommandKind { return KindResetLimiter }
+
+func (*ResetLimiter) header() *Request { return nil }
+
+// Kind returns KindStartRun.
+func (*StartRun) Kind() CommandKind { return KindStartRun }
+
+func (*StartRun) header() *Request { return nil }
+
+// Kind returns KindFinishRun.
+func (*FinishRun) Kind() CommandKind { return KindFinishRun }
+
+func (*FinishRun) header() *Request { return nil }
+
+// Kind returns KindDeleteRun.
+func (*DeleteRun) Kind() CommandKind { return KindDeleteRun }
+
+func (*DeleteRun) header() *Request { return nil }
+
 // The kinds of commands. The struct of the same name describes each.
 const (
 	KindBecomeLeader        CommandKind = 1
@@ -150,6 +175,11 @@ const (
 	KindDrain               CommandKind = 33
 	KindTransferRange       CommandKind = 34
 	KindCopyValues          CommandKind = 35
+	KindTakePermits         CommandKind = 36
+	KindResetLimiter        CommandKind = 37
+	KindStartRun            CommandKind = 38
+	KindFinishRun           CommandKind = 39
+	KindDeleteRun           CommandKind = 40
 )
 
 var commandKindNames = []string{
@@ -183,6 +213,11 @@ var commandKindNames = []string{
 	KindDrain:               "drain",
 	KindTransferRange:       "transfer range",
 	KindCopyValues:          "copy values",
+	KindTakePermits:         "take permits",
+	KindResetLimiter:        "reset limiter",
+	KindStartRun:            "start run",
+	KindFinishRun:           "finish run",
+	KindDeleteRun:           "delete run",
 }
 
 var newCommand = [...]func() Command{
@@ -216,6 +251,11 @@ var newCommand = [...]func() Command{
 	KindDrain:               func() Command { return new(Drain) },
 	KindTransferRange:       func() Command { return new(TransferRange) },
 	KindCopyValues:          func() Command { return new(CopyValues) },
+	KindTakePermits:         func() Command { return new(TakePermits) },
+	KindResetLimiter:        func() Command { return new(ResetLimiter) },
+	KindStartRun:            func() Command { return new(StartRun) },
+	KindFinishRun:           func() Command { return new(FinishRun) },
+	KindDeleteRun:           func() Command { return new(DeleteRun) },
 }
 
 // body encodes a command without its request header.
@@ -281,6 +321,16 @@ func (x codec) body(v Command) codec {
 		return x.token(&v.Number).uint(&v.Digest)
 	case *CopyValues:
 		return x.pathRange(&v.Range).token(&v.Number).copiedValues(&v.Values)
+	case *TakePermits:
+		return x.string(&v.Principal).hash(&v.RequestHash).rateLimits(&v.Limits).int((*int64)(&v.Wait)).bool(&v.Withdraw)
+	case *ResetLimiter:
+		return x.string(&v.Principal).hash(&v.RequestHash).string(&v.Path).string(&v.Key)
+	case *StartRun:
+		return x.string(&v.Principal).string(&v.Path).string(&v.ID).token(&v.Token).string(&v.NonceHash).string(&v.Host).string(&v.StartTime).bool(&v.Retry).bool(&v.Rerun).uint(&v.RetentionMs)
+	case *FinishRun:
+		return x.string(&v.Principal).string(&v.Path).string(&v.ID).string(&v.NonceHash).byte((*uint8)(&v.Outcome))
+	case *DeleteRun:
+		return x.string(&v.Principal).string(&v.Path).string(&v.ID).token(&v.Token).bool(&v.ClearFloor)
 	default:
 		bug("%T is an unknown type", v)
 		return x
@@ -314,6 +364,16 @@ func (e *Engine) decide(v Command) Result {
 		return e.changeKeys(v)
 	case *RequireRoutes:
 		return e.requireRoutes(v)
+	case *TakePermits:
+		return e.takePermits(v)
+	case *ResetLimiter:
+		return e.resetLimiter(v)
+	case *StartRun:
+		return e.startRun(v)
+	case *FinishRun:
+		return e.finishRun(v)
+	case *DeleteRun:
+		return e.deleteRun(v)
 	default:
 		bug("%T is an unknown type", v)
 		return nil
@@ -369,9 +429,15 @@ func (*Keys) kept() keptKind { return 0 }
 
 func (*Leased) kept() keptKind { return 0 }
 
+func (*RateDecision) kept() keptKind { return 0 }
+
 func (*BecameLeader) kept() keptKind { return 0 }
 
 func (*Opened) kept() keptKind { return 0 }
+
+func (*RunStarted) kept() keptKind { return 0 }
+
+func (*RunFinished) kept() keptKind { return 0 }
 
 func (*Done) kept() keptKind { return 1 }
 
@@ -587,6 +653,22 @@ var keyActionNames = []string{
 	KeyDelete: "delete",
 }
 
+// The kinds of records that are independent of locks.
+const (
+	// RecordLimiter: A rate limiter that has permits in use, or waiters.
+	RecordLimiter RecordKind = 1
+	// RecordRun: The latest attempt of a run ID.
+	RecordRun RecordKind = 2
+	// RecordFloor: The scheduled time up to which a job's history is incomplete.
+	RecordFloor RecordKind = 3
+)
+
+var recordKindNames = []string{
+	RecordLimiter: "limiter",
+	RecordRun:     "run",
+	RecordFloor:   "floor",
+}
+
 const (
 	// ReasonSessionUnknown: The session does not exist in this epoch, or no longer exists.
 	ReasonSessionUnknown Reason = 1
@@ -719,4 +801,23 @@ var reasonNames = []string{
 	ReasonRunTooOld:            "run too old",
 	ReasonRunActive:            "run active",
 	ReasonRunUnknown:           "run unknown",
+}
+
+// The states of a run.
+const (
+	// RunRunning: The run has started, and its grant still exists.
+	RunRunning RunState = 1
+	// RunSucceeded: The caller reported success.
+	RunSucceeded RunState = 2
+	// RunFailed: The caller reported failure.
+	RunFailed RunState = 3
+	// RunUnfinished: The exclusive grant ended before the caller reported an outcome.
+	RunUnfinished RunState = 4
+)
+
+var runStateNames = []string{
+	RunRunning:    "running",
+	RunSucceeded:  "succeeded",
+	RunFailed:     "failed",
+	RunUnfinished: "unfinished",
 }

@@ -25,7 +25,8 @@ type user struct {
 	// share is what counts towards its share of the locks; see shareOf.
 	share int
 	// unclaimed counts its leases that wait or are not claimed yet.
-	unclaimed, receipts uint32
+	unclaimed, receipts       uint32
+	rateWaiters, rateReceipts int
 	// permissions and quota are those of the access control list with this version.
 	permissions *authz.Of
 	quota       authz.Quota
@@ -61,7 +62,7 @@ func (e *Engine) userOf(principal string) *user {
 
 // forgetUser deletes a user that has neither sessions nor left anything behind.
 func (e *Engine) forgetUser(u *user) {
-	if u.Sessions+u.Leases+u.receipts+u.Leftovers+u.Values+u.Rules == 0 {
+	if u.Sessions+u.Leases+u.receipts+u.Leftovers+u.Values+u.Rules+u.Limiters+u.Runs == 0 && u.rateWaiters+u.rateReceipts == 0 {
 		delete(e.users, u.Principal)
 	}
 }

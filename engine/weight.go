@@ -36,6 +36,8 @@ func Weight(c Command) int {
 		return c.weight()
 	case *CopyValues:
 		return c.weight()
+	case *TakePermits:
+		return max(1, len(c.Limits))
 	case *SetRoutes, *SetClusters, *TransferRange, *Spread:
 		return weightOfRules
 	case *SetValue:

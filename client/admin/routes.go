@@ -18,7 +18,6 @@ import (
 //lockstep:copy wireRange(*routes.Range) *lockstepv1.Range
 //lockstep:copy drainOf(*lockstepv1.Draining) Drain
 //lockstep:copy rangeState(*lockstepv1.RangeState) RangeState Locks=-
-//lockstep:copy wireCopiedValue(*CopiedValue) *lockstepv1.CopiedValue Kind=- Id=- Bucket=- Run=- NonceHash=- ExpiresInNs=- Floor=-
 
 // Drain describes a range that takes no new requests, because it is about to move. Number is 0 if there is no such range.
 type Drain struct {
@@ -27,13 +26,29 @@ type Drain struct {
 	Number uint64       `json:"number,string"`
 }
 
-// CopiedValue is a value on its way between clusters. With only a Path, it deletes the value.
+// CopiedValue is a value, rate limiter or run record on its way between clusters. Its content is
+// opaque. With only a Key, it deletes the record.
 type CopiedValue struct {
-	Path    string
-	Data    string
-	Version uint64
-	// Principal is charged for it.
-	Principal string
+	Key     RecordKey
+	content *lockstepv1.CopiedValue
+}
+
+// RecordKey identifies a CopiedValue. A lock's value has only a Path.
+type RecordKey struct {
+	Kind int32
+	Path string
+	ID   string
+}
+
+func copiedValue(m *lockstepv1.CopiedValue) CopiedValue {
+	return CopiedValue{Key: RecordKey{Kind: int32(m.GetKind()), Path: m.GetPath(), ID: m.GetId()}, content: m}
+}
+
+func wireCopiedValue(v *CopiedValue) *lockstepv1.CopiedValue {
+	if v.content != nil {
+		return v.content
+	}
+	return &lockstepv1.CopiedValue{Kind: lockstepv1.RecordKind(v.Key.Kind), Path: v.Key.Path, Id: v.Key.ID}
 }
 
 // RangeState says what a cluster has in a range, whether or not it serves that range.
@@ -52,10 +67,18 @@ type RangeState struct {
 	// FreeLocks and FreeValueBytes are what the whole cluster still has room for.
 	FreeLocks      uint64 `json:"-"`
 	FreeValueBytes uint64 `json:"-"`
+	// Limiters and Runs count the rate limiters and run records. Digest also covers the latter.
+	Limiters     uint64 `json:"limiters,omitempty"`
+	Runs         uint64 `json:"runs,omitempty"`
+	FreeLimiters uint64 `json:"-"`
+	FreeRuns     uint64 `json:"-"`
 	// Page fits into one CopyValues, and More says that values follow it.
 	Page []CopiedValue `json:"-"`
 	More bool          `json:"-"`
 }
+
+// Records returns how many records a move of the range copies.
+func (s RangeState) Records() uint64 { return s.Values + s.Limiters + s.Runs }
 
 // Routes returns the cluster's table, or nil if it belongs to no federation. Operators also get its drain.
 func (a *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*routes.Table, Drain, error) {
@@ -79,9 +102,11 @@ func (a *Client) Range(ctx context.Context, r routes.Range) (RangeState, error) 
 	return a.getRange(ctx, &lockstepv1.GetRange{Range: wireRange(&r)})
 }
 
-// RangeValues returns the values of a range after a path. It sets only Served, Drain, Page and More.
-func (a *Client) RangeValues(ctx context.Context, r routes.Range, after string) (RangeState, error) {
-	return a.getRange(ctx, &lockstepv1.GetRange{Range: wireRange(&r), List: true, After: after})
+// RangeValues returns the records of a range after a key. It sets only Served, Drain, Page and More.
+func (a *Client) RangeValues(ctx context.Context, r routes.Range, after RecordKey) (RangeState, error) {
+	return a.getRange(ctx, &lockstepv1.GetRange{
+		Range: wireRange(&r), List: true, After: after.Path, AfterKind: lockstepv1.RecordKind(after.Kind), AfterId: after.ID,
+	})
 }
 
 func (a *Client) getRange(ctx context.Context, request *lockstepv1.GetRange) (RangeState, error) {
@@ -138,7 +163,7 @@ func (a *Client) Drain(ctx context.Context, d Drain, length time.Duration) (uint
 	return m.GetNumber(), err
 }
 
-// CopyValues writes up to 256 values, sorted by path, in a range that the cluster does not serve. The cluster rejects a lower
+// CopyValues writes up to 256 records, sorted by key, in a range that the cluster does not serve. The cluster rejects a lower
 // number than it has seen for a path.
 func (a *Client) CopyValues(ctx context.Context, r routes.Range, number uint64, values []CopiedValue) error {
 	return a.changeRoutes(ctx, "copy values", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {

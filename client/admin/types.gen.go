@@ -500,15 +500,6 @@ func drainOf(in *lockstepv1.Draining) (out Drain) {
 	return out
 }
 
-// fromCopiedValue translates *lockstepv1.CopiedValue to CopiedValue.
-func fromCopiedValue(in *lockstepv1.CopiedValue) (out CopiedValue) {
-	out.Path = in.GetPath()
-	out.Data = string(in.GetData())
-	out.Version = in.GetVersion()
-	out.Principal = in.GetPrincipal()
-	return out
-}
-
 // rangeState translates *lockstepv1.RangeState to RangeState.
 func rangeState(in *lockstepv1.RangeState) (out RangeState) {
 	out.Served = in.GetServed()
@@ -519,25 +510,16 @@ func rangeState(in *lockstepv1.RangeState) (out RangeState) {
 	out.Digest = in.GetDigest()
 	out.FreeLocks = in.GetFreeLocks()
 	out.FreeValueBytes = in.GetFreeValueBytes()
+	out.Limiters = in.GetLimiters()
+	out.Runs = in.GetRuns()
+	out.FreeLimiters = in.GetFreeLimiters()
+	out.FreeRuns = in.GetFreeRuns()
 	if list := in.GetPage(); len(list) > 0 {
 		out.Page = make([]CopiedValue, len(list))
 		for i := range list {
-			out.Page[i] = fromCopiedValue(list[i])
+			out.Page[i] = copiedValue(list[i])
 		}
 	}
 	out.More = in.GetMore()
-	return out
-}
-
-// wireCopiedValue translates *CopiedValue to *lockstepv1.CopiedValue.
-func wireCopiedValue(in *CopiedValue) (out *lockstepv1.CopiedValue) {
-	if in == nil {
-		return nil
-	}
-	out = new(lockstepv1.CopiedValue)
-	out.Path = in.Path
-	out.Data = []byte(in.Data)
-	out.Version = in.Version
-	out.Principal = in.Principal
 	return out
 }

@@ -69,7 +69,7 @@ func (o *Of) Rules() []Rule {
 
 // Readable returns the ranges of the paths at and below prefix that the principal may read, in order.
 func (o *Of) Readable(prefix string) []Span {
-	below := spans(prefix)
+	below := Spans(prefix)
 	if o == nil {
 		return below
 	}
@@ -87,9 +87,9 @@ func (o *Of) Readable(prefix string) []Span {
 
 func (s Span) compare(t Span) int { return strings.Compare(s.From, t.From) }
 
-// spans returns the ranges of the paths at and below prefix. In byte order, other paths may stand
+// Spans returns the ranges of the paths at and below prefix. In byte order, other paths may stand
 // between a path and those below it: "/a-b" between "/a" and "/a/b".
-func spans(prefix string) []Span {
+func Spans(prefix string) []Span {
 	if prefix == lockpath.Root {
 		return []Span{{"/", "0"}}
 	}
@@ -101,7 +101,7 @@ func spans(prefix string) []Span {
 func union(rules []Rule) (joined []Span) {
 	var parts []Span
 	for _, r := range rules {
-		parts = append(parts, spans(r.Path)...)
+		parts = append(parts, Spans(r.Path)...)
 	}
 	slices.SortFunc(parts, Span.compare)
 	for _, s := range parts {

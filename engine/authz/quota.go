@@ -31,8 +31,8 @@ type Quota struct {
 }
 
 // bounds returns the bounds for reading and writing.
-func (q *Quota) bounds() [6]*uint32 {
-	return [...]*uint32{&q.Sessions, &q.Locks, &q.Waiters, &q.Watches, &q.Requests, &q.PriorityBelow}
+func (q *Quota) bounds() [8]*uint32 {
+	return [...]*uint32{&q.Sessions, &q.Locks, &q.Waiters, &q.Watches, &q.Requests, &q.PriorityBelow, &q.Limiters, &q.Runs}
 }
 
 // Empty reports whether the quota bounds nothing.
@@ -42,17 +42,21 @@ func (q Quota) compare(other Quota) int {
 	return cmp.Or(strings.Compare(q.Principal, other.Principal), strings.Compare(q.Namespace, other.Namespace))
 }
 
-// QuotaIn returns how many locks of a namespace may be in use; 0 if any number may.
-func (l *List) QuotaIn(namespace string) (locks uint32) {
+// QuotaIn returns the quota of a namespace. Limits that it does not set come from the quota of "/".
+func (l *List) QuotaIn(namespace string) Quota {
+	var own, root Quota
 	for i := range l.Quotas {
 		switch l.Quotas[i].Namespace {
 		case namespace:
-			return l.Quotas[i].Locks
+			own = l.Quotas[i]
 		case lockpath.Root:
-			locks = l.Quotas[i].Locks
+			root = l.Quotas[i]
 		}
 	}
-	return locks
+	return Quota{
+		Namespace: namespace, Locks: cmp.Or(own.Locks, root.Locks),
+		Limiters: cmp.Or(own.Limiters, root.Limiters), Runs: cmp.Or(own.Runs, root.Runs),
+	}
 }
 
 // QuotaOf returns the bounds for a principal. Each bound comes from the most specific quota that has
@@ -149,8 +153,8 @@ func (q Quota) check(checkName func(string) string) string {
 	if q.Namespace == "" {
 		return checkPattern(q.Principal, checkName)
 	}
-	if q.Principal != "" || q != (Quota{Namespace: q.Namespace, Locks: q.Locks}) {
-		return fmt.Sprintf("the quota of %s bounds more than locks: give other quotas to principals", q.Namespace)
+	if q.Principal != "" || q != (Quota{Namespace: q.Namespace, Locks: q.Locks, Limiters: q.Limiters, Runs: q.Runs}) {
+		return fmt.Sprintf("the quota of %s bounds more than locks, limiters and runs: give other quotas to principals", q.Namespace)
 	}
 	if lockpath.ValidatePrefix(q.Namespace) != nil || lockpath.Namespace(q.Namespace) != q.Namespace {
 		return fmt.Sprintf("the quota of %q does not name a namespace: write a first path segment such as /orders, or / for all namespaces",

@@ -36,10 +36,10 @@ func TestPrincipalsSeeTheirOwnEntries(t *testing.T) {
 
 func TestNamespacesHaveQuotas(t *testing.T) {
 	l := List{Quotas: []Quota{{Namespace: "/", Locks: 7}, {Namespace: "/a", Locks: 3}, {Principal: "*", Locks: 9}}}
-	assert.EqualValues(t, 3, l.QuotaIn("/a"))
-	assert.EqualValues(t, 7, l.QuotaIn("/b"))
+	assert.EqualValues(t, 3, l.QuotaIn("/a").Locks)
+	assert.EqualValues(t, 7, l.QuotaIn("/b").Locks)
 	assert.EqualValues(t, 9, l.QuotaOf("x").Locks)
-	assert.EqualValues(t, 0, (&List{Quotas: l.Quotas[1:]}).QuotaIn("/b"))
+	assert.EqualValues(t, 0, (&List{Quotas: l.Quotas[1:]}).QuotaIn("/b").Locks)
 }
 
 func TestRevokedCertificates(t *testing.T) {

@@ -61,8 +61,8 @@ var codes = func() map[string]connect.Code {
 	for code, reasons := range map[connect.Code]string{
 		connect.CodeInvalidArgument:   "invalid secret_reused sequence_reused sequence_window cross_shard spread",
 		connect.CodePermissionDenied:  "forbidden wrong_credential not_permitted not_bound",
-		connect.CodeNotFound:          "lease_ended lease_unknown not_holder no_grant session_unknown session_expired",
-		connect.CodeAborted:           "held adopted timed_out version revoked cancelled deadlock died upgrade_conflict",
+		connect.CodeNotFound:          "lease_ended lease_unknown not_holder no_grant session_unknown session_expired run_unknown",
+		connect.CodeAborted:           "held adopted timed_out version revoked cancelled deadlock died upgrade_conflict already_run run_active",
 		connect.CodeResourceExhausted: "quota resource_exhausted",
 		connect.CodeUnavailable:       "no_leader no_quorum unknown_outcome busy too_stale stopping no_member old_member moving",
 	} {

@@ -171,6 +171,11 @@ func (c *call) withdraw(ctx context.Context, secret []byte, failed error) {
 	if code := codeOf(failed); reasonOf(failed) != 0 || code != 0 && code != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
 		return // the lease was certainly not claimed
 	}
+	c.cleanUp(ctx, frameOf(&lockstepv1.ReleaseLease{Secret: secret}))
+}
+
+// cleanUp sends a frame once, even if the client is gone.
+func (c *call) cleanUp(ctx context.Context, f *lockstepv1.ClientFrame) {
 	dedicated, err := c.conn.admit(c.peer) // the connection may have ended
 	if err != nil {
 		return
@@ -178,7 +183,7 @@ func (c *call) withdraw(ctx context.Context, secret []byte, failed error) {
 	defer dedicated.Close()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_, _ = handle(ctx, dedicated, frameOf(&lockstepv1.ReleaseLease{Secret: secret}))
+	_, _ = handle(ctx, dedicated, f)
 }
 
 // validFor returns how long the client may act, counted from when it sent its request, or nil if the lease does not expire. This

@@ -19,7 +19,10 @@ const maxReflection = 4 << 10
 
 // methods returns the methods of all services.
 func methods() (all []protoreflect.MethodDescriptor) {
-	for _, file := range []protoreflect.FileDescriptor{lockstepv1.File_lockstep_v1_lease_proto, lockstepv1.File_lockstep_v1_client_proto} {
+	for _, file := range []protoreflect.FileDescriptor{
+		lockstepv1.File_lockstep_v1_lease_proto, lockstepv1.File_lockstep_v1_ratelimit_proto,
+		lockstepv1.File_lockstep_v1_run_proto, lockstepv1.File_lockstep_v1_client_proto,
+	} {
 		for i := range file.Services().Len() {
 			for j := range file.Services().Get(i).Methods().Len() {
 				all = append(all, file.Services().Get(i).Methods().Get(j))
@@ -103,8 +106,8 @@ func typeOf(m protoreflect.MessageDescriptor) protoreflect.MessageType {
 	return found
 }
 
-// respond executes a unary method. Except in LeaseService, a request is the body of a ClientFrame, and a response has the same
-// field numbers as NodeFrame.
+// respond executes a unary method. Except for the methods listed here, a request is the body of a ClientFrame, and a response
+// has the same field numbers as NodeFrame.
 func (c *call) respond(ctx context.Context, request proto.Message, responses protoreflect.MessageType) (proto.Message, error) {
 	switch m := request.(type) {
 	case *lockstepv1.LeaseServiceAcquireRequest:
@@ -115,6 +118,23 @@ func (c *call) respond(ctx context.Context, request proto.Message, responses pro
 		return c.extend(ctx, m)
 	case *lockstepv1.LeaseServiceReleaseRequest:
 		return c.release(ctx, m)
+	case *lockstepv1.RateLimitServiceTakeRequest:
+		return c.take(ctx, m)
+	case *lockstepv1.ResetLimiter:
+		return c.reset(ctx, m)
+	case *lockstepv1.StartRun:
+		return c.startRun(ctx, m)
+	case *lockstepv1.DeleteRun:
+		return c.deleteRun(ctx, m)
+	case *lockstepv1.GetRun:
+		response, err := c.ask(ctx, frameOf(m))
+		return response.GetRunInfo(), err
+	case *lockstepv1.FinishRun:
+		response, err := c.ask(ctx, frameOf(m))
+		return response.GetRunFinished(), err
+	case *lockstepv1.ListRuns:
+		response, err := c.ask(ctx, frameOf(m))
+		return response.GetRunList(), err
 	}
 	if err := c.parseSessions(request); err != nil {
 		return nil, err

@@ -71,7 +71,7 @@ func (d describer) operation(m protoreflect.MethodDescriptor) object {
 	if m.IsStreamingServer() {
 		media = "application/connect+json"
 	}
-	if m.Parent().Name() == "LeaseService" {
+	if m.ParentFile() != lockstepv1.File_lockstep_v1_client_proto { // the other services are sessionless
 		header = headerKey
 	}
 	return object{

@@ -9,7 +9,7 @@ import (
 // rare lists the actions that few records have, and that matter long afterwards.
 var rare = []Action{
 	Revoking, Revoked, Broken, PolicySet, PermissionsSet, RoutesSet, MembersChanged, BackupSent, Rejected,
-	ConnectionRejected,
+	ConnectionRejected, RunRepeated, RunDeleted,
 }
 
 // Use stands for all actions that are not rare.

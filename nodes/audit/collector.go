@@ -195,6 +195,22 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 			it.record = &Record{Reason: clip(routeChanges(ev.Routes))}
 		}
 	}
+	c.collectRuns(a, time.Unix(0, at))
+}
+
+// collectRuns records the changes that let a run ID run more than once.
+func (c *Collector) collectRuns(a *replica.Applied, at time.Time) {
+	for i, change := range a.Outcome.Runs {
+		position := engine.Position{Index: a.Entry.Index, N: uint32(len(a.Outcome.Events) + i + 1)}
+		r := recordOfRun(&change, a.Entry.Commands)
+		if r == nil || position.Compare(c.seen) <= 0 || !c.admit(r.Account(), a.Entry.Index) {
+			continue
+		}
+		r.Time = stamp(at)
+		r.Position = Position{Epoch: c.epoch, Index: position.Index, N: position.N}
+		r.setOrigin(a.Origins[change.Command])
+		c.next().record = r
+	}
 }
 
 // causeOf returns the operator who revoked a grant, or the principal that released the lease of another, or nil.

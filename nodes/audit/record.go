@@ -57,6 +57,10 @@ const (
 	// LeaseQueued: Path, Mode. A lease began with a wait. Its grant follows from the request of another client, so only this
 	// record can have its Relay.
 	LeaseQueued Action = "lease-queued"
+	// RunRepeated: Path, Token, Reason (the ID and the attempt). A retry or rerun started a run ID again.
+	RunRepeated Action = "run-repeated"
+	// RunDeleted: Path, Token, Reason (the ID and its state). Principal deleted the record.
+	RunDeleted Action = "run-deleted"
 	// MembersChanged: Reason (the change). Only the leader records it.
 	MembersChanged Action = "members-changed"
 	// BackupSent: Host (the address). The client copied the whole state, or a part of it. Only the node that sent
@@ -78,7 +82,7 @@ func Actions() []Action {
 		Granted, Converted, Released, Expired, Revoking, Revoked, Broken, KeyDropped, LeftLocked, ValueSet, ValueCleared, PolicySet,
 		PermissionsSet,
 		SessionOpened, SessionEnded, SessionExpired, LeaseQueued, MembersChanged, BackupSent, Rejected, ConnectionRejected,
-		RoutesSet,
+		RoutesSet, RunRepeated, RunDeleted,
 	}
 }
 
@@ -132,7 +136,7 @@ type Record struct {
 type Position struct {
 	Epoch uint64 `json:"epoch"`
 	Index uint64 `json:"index"`
-	// N counts the events of the log entry, or the records of a node after this entry.
+	// N counts the events and then the run changes of the log entry, or the records of a node after this entry.
 	N uint32 `json:"n"`
 	// Node is set for what only one node has seen.
 	Node string `json:"node,omitempty"`

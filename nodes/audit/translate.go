@@ -145,3 +145,23 @@ func (r *Record) setOrigin(o *replica.Origin) {
 		r.Relay, r.Address, r.Credential = o.Relay, o.Address, o.Credential
 	}
 }
+
+// recordOfRun returns the record of a deletion or a repeated start, and nil for other changes.
+func recordOfRun(change *engine.RunChange, commands []engine.Command) *Record {
+	switch {
+	case change.Deleted:
+		c := commands[change.Command-1].(*engine.DeleteRun)
+		reason := fmt.Sprintf("run %s, %v", change.ID, change.State)
+		if c.ClearFloor {
+			reason = "floor " + change.ID
+		}
+		return &Record{Action: RunDeleted, Path: change.Path, Token: uint64(change.Token), Principal: c.Principal, Reason: reason}
+	case change.State == engine.RunRunning && change.Attempts > 1:
+		return &Record{
+			Action: RunRepeated, Path: change.Path, Token: uint64(change.Token), Principal: change.Principal, Host: change.Host,
+			Reason: fmt.Sprintf("run %s, attempt %d", change.ID, change.Attempts),
+		}
+	default:
+		return nil
+	}
+}

@@ -28,7 +28,7 @@ import (
 // fields of the header.
 const (
 	magic   = "LOCKSTEP BACKUP "
-	version = 5
+	version = 6
 	// maxLine bounds the length of both lines.
 	maxLine = 1 << 20
 )

@@ -23,7 +23,7 @@ func Response(result engine.Result) *lockstepv1.NodeFrame {
 //lockstep:copy toOpened(*engine.Opened) *lockstepv1.SessionOpened
 //lockstep:copy toCancelled(*engine.Cancelled) *lockstepv1.Cancelled Grant=-
 //lockstep:copy toLeased(*engine.Leased) *lockstepv1.Leased Grant=-
-//lockstep:copy toRejection(*engine.Rejected) *lockstepv1.Rejection Addresses=- Federated=- Permission=- Run=-
+//lockstep:copy toRejection(*engine.Rejected) *lockstepv1.Rejection Addresses=- Federated=- Permission=-
 
 func finishToCancelled(m *lockstepv1.Cancelled, r *engine.Cancelled) {
 	if r.Outcome == engine.WasGranted {

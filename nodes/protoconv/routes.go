@@ -8,10 +8,10 @@ import (
 
 //lockstep:copy RouteTable(*routes.Table) *lockstepv1.RouteTable
 //lockstep:copy FromRange(*lockstepv1.Range) routes.Range
+//lockstep:copy RangeCursor(*lockstepv1.GetRange) engine.RecordKey Kind=AfterKind Path=After ID=AfterId
 //lockstep:copy Draining(*engine.Draining) *lockstepv1.Draining
-//lockstep:copy CopiedValue(*engine.CopiedValue) *lockstepv1.CopiedValue Kind=- Id=- Bucket=- Run=- NonceHash=- ExpiresInNs=- Floor=-
+//lockstep:copy CopiedValue(*engine.CopiedValue) *lockstepv1.CopiedValue
 //lockstep:copy RangeSummary(*engine.RangeSummary) *lockstepv1.RangeState Served=- Drain=- Locks=- Page=- More=-
-//lockstep:also Limiters=- Runs=- FreeLimiters=- FreeRuns=-
 //lockstep:copy fromInitRoutes(*lockstepv1.InitRoutes) *engine.InitRoutes Cluster=-
 
 // PartialRoutes returns the table that must accompany a read of a prefix because other clusters have parts of it, and otherwise nil.

@@ -282,6 +282,129 @@ func fromAccessRule(in *lockstepv1.AccessRule) (out authz.Rule) {
 	return out
 }
 
+// fromTakePermits translates *lockstepv1.TakePermits to *engine.TakePermits.
+func fromTakePermits(in *lockstepv1.TakePermits) (out *engine.TakePermits) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.TakePermits)
+	if list := in.GetLimits(); len(list) > 0 {
+		out.Limits = make([]engine.RateLimit, len(list))
+		for i := range list {
+			out.Limits[i] = fromRateLimit(list[i])
+		}
+	}
+	out.Wait = engine.Waiting(in.GetWaitNs())
+	out.Withdraw = in.GetWithdraw()
+	return out
+}
+
+// fromRateLimit translates *lockstepv1.RateLimit to engine.RateLimit.
+func fromRateLimit(in *lockstepv1.RateLimit) (out engine.RateLimit) {
+	out.Path = in.GetPath()
+	out.Key = HashText(in.GetKey())
+	out.Rate = in.GetRate()
+	out.Period = time.Duration(in.GetPeriodNs())
+	out.Burst = in.GetBurst()
+	out.Cost = in.GetCost()
+	return out
+}
+
+// fromResetLimiter translates *lockstepv1.ResetLimiter to *engine.ResetLimiter.
+func fromResetLimiter(in *lockstepv1.ResetLimiter) (out *engine.ResetLimiter) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.ResetLimiter)
+	out.Path = in.GetPath()
+	finishFromResetLimiter(out, in)
+	return out
+}
+
+// fromStartRun translates *lockstepv1.StartRun to *engine.StartRun.
+func fromStartRun(in *lockstepv1.StartRun) (out *engine.StartRun) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.StartRun)
+	out.Path = in.GetPath()
+	out.ID = in.GetId()
+	out.Token = engine.Token(in.GetToken())
+	out.NonceHash = HashText(in.GetNonce())
+	out.Host = in.GetHost()
+	out.Retry = in.GetRetry()
+	out.Rerun = in.GetRerun()
+	out.RetentionMs = in.GetRetentionMs()
+	return out
+}
+
+// fromFinishRun translates *lockstepv1.FinishRun to *engine.FinishRun.
+func fromFinishRun(in *lockstepv1.FinishRun) (out *engine.FinishRun) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.FinishRun)
+	out.Path = in.GetPath()
+	out.ID = in.GetId()
+	out.NonceHash = HashText(in.GetNonce())
+	out.Outcome = engine.RunState(Small(in.GetOutcome()))
+	return out
+}
+
+// fromDeleteRun translates *lockstepv1.DeleteRun to *engine.DeleteRun.
+func fromDeleteRun(in *lockstepv1.DeleteRun) (out *engine.DeleteRun) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.DeleteRun)
+	out.Path = in.GetPath()
+	out.ID = in.GetId()
+	out.Token = engine.Token(in.GetToken())
+	out.ClearFloor = in.GetClearFloor()
+	return out
+}
+
+// toRunStarted translates *engine.RunStarted to *lockstepv1.StartRunResponse.
+func toRunStarted(in *engine.RunStarted) (out *lockstepv1.StartRunResponse) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.StartRunResponse)
+	out.Run = Run(&in.Run)
+	out.Position = Position(in.Position)
+	return out
+}
+
+// toRunFinished translates *engine.RunFinished to *lockstepv1.FinishRunResponse.
+func toRunFinished(in *engine.RunFinished) (out *lockstepv1.FinishRunResponse) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.FinishRunResponse)
+	out.Run = Run(&in.Run)
+	out.Position = Position(in.Position)
+	return out
+}
+
+// Run translates *engine.Run to *lockstepv1.Run.
+func Run(in *engine.Run) (out *lockstepv1.Run) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Run)
+	out.Path = in.Path
+	out.Id = in.ID
+	out.State = lockstepv1.RunState(in.State)
+	out.Attempts = in.Attempts
+	out.Token = uint64(in.Token)
+	out.Principal = in.Principal
+	out.Host = in.Host
+	out.StartTime = in.StartTime
+	out.DurationMs = in.DurationMs
+	out.RetentionMs = in.RetentionMs
+	return out
+}
+
 // toOpened translates *engine.Opened to *lockstepv1.SessionOpened.
 func toOpened(in *engine.Opened) (out *lockstepv1.SessionOpened) {
 	if in == nil {
@@ -354,6 +477,7 @@ func toRejection(in *engine.Rejected) (out *lockstepv1.Rejection) {
 	out.EndReason = lockstepv1.EndReason(in.EndReason)
 	out.Cluster = in.Cluster
 	out.Unconfirmed = in.Unconfirmed
+	out.Run = Run(in.Run)
 	finishToRejection(out, in)
 	return out
 }
@@ -429,6 +553,14 @@ func FromRange(in *lockstepv1.Range) (out routes.Range) {
 	return out
 }
 
+// RangeCursor translates *lockstepv1.GetRange to engine.RecordKey.
+func RangeCursor(in *lockstepv1.GetRange) (out engine.RecordKey) {
+	out.Kind = engine.RecordKind(Small(in.GetAfterKind()))
+	out.Path = in.GetAfter()
+	out.ID = in.GetAfterId()
+	return out
+}
+
 // Draining translates *engine.Draining to *lockstepv1.Draining.
 func Draining(in *engine.Draining) (out *lockstepv1.Draining) {
 	if in == nil {
@@ -438,6 +570,19 @@ func Draining(in *engine.Draining) (out *lockstepv1.Draining) {
 	out.Range = toRange(&in.Range)
 	out.To = in.To
 	out.Number = uint64(in.Number)
+	return out
+}
+
+// toBucket translates *engine.Bucket to *lockstepv1.Bucket.
+func toBucket(in *engine.Bucket) (out *lockstepv1.Bucket) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Bucket)
+	out.Rate = in.Rate
+	out.PeriodNs = int64(in.Period)
+	out.Used = in.Used
+	out.Fraction = in.Fraction
 	return out
 }
 
@@ -451,6 +596,13 @@ func CopiedValue(in *engine.CopiedValue) (out *lockstepv1.CopiedValue) {
 	out.Data = []byte(in.Data)
 	out.Version = uint64(in.Version)
 	out.Principal = in.Principal
+	out.Kind = lockstepv1.RecordKind(in.Kind)
+	out.Id = in.ID
+	out.Bucket = toBucket(in.Bucket)
+	out.Run = Run(in.Run)
+	out.NonceHash = in.NonceHash
+	out.ExpiresInNs = int64(in.ExpiresIn)
+	out.Floor = in.Floor
 	return out
 }
 
@@ -466,6 +618,10 @@ func RangeSummary(in *engine.RangeSummary) (out *lockstepv1.RangeState) {
 	out.Digest = in.Digest
 	out.FreeLocks = in.FreeLocks
 	out.FreeValueBytes = in.FreeValueBytes
+	out.Limiters = in.Limiters
+	out.Runs = in.Runs
+	out.FreeLimiters = in.FreeLimiters
+	out.FreeRuns = in.FreeRuns
 	return out
 }
 
@@ -1113,12 +1269,51 @@ func fromTransferRange(in *lockstepv1.TransferRange) (out *engine.TransferRange)
 	return out
 }
 
+// fromBucket translates *lockstepv1.Bucket to *engine.Bucket.
+func fromBucket(in *lockstepv1.Bucket) (out *engine.Bucket) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.Bucket)
+	out.Rate = in.GetRate()
+	out.Period = time.Duration(in.GetPeriodNs())
+	out.Used = in.GetUsed()
+	out.Fraction = in.GetFraction()
+	return out
+}
+
+// fromRun translates *lockstepv1.Run to *engine.Run.
+func fromRun(in *lockstepv1.Run) (out *engine.Run) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.Run)
+	out.Path = in.GetPath()
+	out.ID = in.GetId()
+	out.State = engine.RunState(Small(in.GetState()))
+	out.Attempts = in.GetAttempts()
+	out.Token = engine.Token(in.GetToken())
+	out.Principal = in.GetPrincipal()
+	out.Host = in.GetHost()
+	out.StartTime = in.GetStartTime()
+	out.DurationMs = in.GetDurationMs()
+	out.RetentionMs = in.GetRetentionMs()
+	return out
+}
+
 // fromCopiedValue translates *lockstepv1.CopiedValue to engine.CopiedValue.
 func fromCopiedValue(in *lockstepv1.CopiedValue) (out engine.CopiedValue) {
 	out.Path = in.GetPath()
 	out.Data = string(in.GetData())
 	out.Version = engine.Version(in.GetVersion())
 	out.Principal = in.GetPrincipal()
+	out.Kind = engine.RecordKind(Small(in.GetKind()))
+	out.ID = in.GetId()
+	out.Bucket = fromBucket(in.GetBucket())
+	out.Run = fromRun(in.GetRun())
+	out.NonceHash = in.GetNonceHash()
+	out.ExpiresIn = time.Duration(in.GetExpiresInNs())
+	out.Floor = in.GetFloor()
 	return out
 }
 
@@ -1189,6 +1384,16 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromTransferRange(body.TransferRange)
 	case *lockstepv1.ClientFrame_CopyValues:
 		return fromCopyValues(body.CopyValues)
+	case *lockstepv1.ClientFrame_TakePermits:
+		return fromTakePermits(body.TakePermits)
+	case *lockstepv1.ClientFrame_ResetLimiter:
+		return fromResetLimiter(body.ResetLimiter)
+	case *lockstepv1.ClientFrame_StartRun:
+		return fromStartRun(body.StartRun)
+	case *lockstepv1.ClientFrame_FinishRun:
+		return fromFinishRun(body.FinishRun)
+	case *lockstepv1.ClientFrame_DeleteRun:
+		return fromDeleteRun(body.DeleteRun)
 	}
 	return nil
 }
@@ -1221,6 +1426,20 @@ func toKeys(in *engine.Keys) (out *lockstepv1.Keys) {
 		}
 	}
 	out.TimeNs = int64(in.Time)
+	out.Position = Position(in.Position)
+	return out
+}
+
+// toRateDecision translates *engine.RateDecision to *lockstepv1.RateDecision.
+func toRateDecision(in *engine.RateDecision) (out *lockstepv1.RateDecision) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.RateDecision)
+	out.Allowed = in.Allowed
+	out.Remaining = in.Remaining
+	out.RetryAfterNs = int64(in.RetryAfter)
+	out.Queued = in.Queued
 	out.Position = Position(in.Position)
 	return out
 }
@@ -1316,8 +1535,14 @@ func response(r engine.Result) *lockstepv1.NodeFrame {
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Keys{Keys: toKeys(r)}}
 	case *engine.Leased:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Leased{Leased: toLeased(r)}}
+	case *engine.RateDecision:
+		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RateDecision{RateDecision: toRateDecision(r)}}
 	case *engine.Opened:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: toOpened(r)}}
+	case *engine.RunStarted:
+		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunStarted{RunStarted: toRunStarted(r)}}
+	case *engine.RunFinished:
+		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunFinished{RunFinished: toRunFinished(r)}}
 	case *engine.Done:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: toDone(r)}}
 	case *engine.Granted:

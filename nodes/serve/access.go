@@ -161,6 +161,10 @@ func (q *request) checkAccess() *engine.Rejected {
 		if q.mayAffectOthers() {
 			return nil
 		}
+	case forcesRecord:
+		if q.mayAffectOthers() && q.conn.permissions(q.server).Some() {
+			return nil
+		}
 	case operatorsOnly:
 		if q.operator() {
 			return nil

@@ -64,3 +64,11 @@ func checkText(name, text string, limit int) string {
 	}
 	return ""
 }
+
+// checkRandom accepts a text that is long enough to identify a call.
+func checkRandom(name, text string) string {
+	if len(text) < minSecret || len(text) > maxLeaseSecret {
+		return fmt.Sprintf("the %s has %d bytes: it needs %d to %d random bytes", name, len(text), minSecret, maxLeaseSecret)
+	}
+	return ""
+}

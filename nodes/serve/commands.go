@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"errors"
 
 	"lockstep/engine"
@@ -9,9 +10,9 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// translate returns the request's command.
-func (q *request) translate() engine.Command {
-	c := protoconv.Command(q.frame)
+// translate returns the request's command, and what is invalid about the fields that it replaces.
+func (q *request) translate() (c engine.Command, violation string) {
+	c = protoconv.Command(q.frame)
 	switch c := c.(type) {
 	case *engine.OpenSession:
 		c.SecretHash, c.Principal = hashSecret(q.frame.GetOpenSession().GetSecret()), q.Principal()
@@ -27,8 +28,31 @@ func (q *request) translate() engine.Command {
 		c.SecretHash, c.Principal = q.keysHash(), q.Principal()
 		q.polls = q.frame.GetChangeKeys().GetPolls()
 		q.attempted = attemptedKeys(q.frame.GetChangeKeys())
+	case *engine.TakePermits:
+		id := q.frame.GetTakePermits().GetRequestId()
+		c.Principal = q.Principal()
+		c.RequestHash = protoconv.RequestHash(c.Principal, id, c.Limits...)
+		violation = checkRandom("request ID", id)
+	case *engine.ResetLimiter:
+		id := q.frame.GetResetLimiter().GetRequestId()
+		c.Principal = q.Principal()
+		c.RequestHash = protoconv.RequestHash(c.Principal, id, engine.RateLimit{Path: c.Path, Key: c.Key})
+		violation = checkRandom("request ID", id)
+	case *engine.StartRun:
+		c.Principal = q.Principal()
+		c.StartTime = q.server.clocks.Wall().UTC().Format(startTimeFormat)
+		run, wrong := q.resolveRun(q.frame.GetStartRun())
+		c.ID = run.ID
+		violation = cmp.Or(wrong, checkRandom("nonce", q.frame.GetStartRun().GetNonce()))
+	case *engine.FinishRun:
+		c.Principal = q.Principal()
+		c.ID, violation = normalizeStoredID(c.ID)
+		violation = cmp.Or(violation, checkRandom("nonce", q.frame.GetFinishRun().GetNonce()))
+	case *engine.DeleteRun:
+		c.Principal = q.Principal()
+		c.ID, violation = normalizeStoredID(c.ID)
 	}
-	return c
+	return c, violation
 }
 
 // runCommand answers with the engine's result for the request's command. The engine recognises a repeated command by its

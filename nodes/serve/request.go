@@ -106,7 +106,7 @@ func (q *request) parse() (violation string) {
 		q.frame.TraceContext = nil // it must not fail the request, nor take memory while a read waits
 	}
 	if q.row.consistency == inLog {
-		q.command = q.translate()
+		q.command, violation = q.translate()
 		if header := engine.RequestOf(q.command); header != nil {
 			q.session = header.Session
 		}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
 	"lockstep/engine"
@@ -54,7 +56,10 @@ func getRoutes(q *request) {
 
 func checkGetRange(f *lockstepv1.ClientFrame) string {
 	m := f.GetGetRange()
-	return cmp.Or(errorText(protoconv.FromRange(m.GetRange()).Validate()), checkCursor(m.GetAfter()))
+	return cmp.Or(
+		errorText(protoconv.FromRange(m.GetRange()).Validate()), checkCursor(m.GetAfter()),
+		checkText("record ID", m.GetAfterId(), 1+engine.MaxRunIDBytes),
+	)
 }
 
 func getRange(q *request) {
@@ -66,7 +71,7 @@ func getRange(q *request) {
 	}
 	var out *lockstepv1.RangeState
 	if m.GetList() {
-		out = pageOfValues(view, r, m.GetAfter())
+		out = pageOfValues(view, r, protoconv.RangeCursor(m))
 	} else {
 		summary := view.Summarize(r)
 		out = protoconv.RangeSummary(&summary)
@@ -79,14 +84,15 @@ func getRange(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RangeState{RangeState: out}})
 }
 
-func pageOfValues(view *engine.View, r routes.Range, after string) *lockstepv1.RangeState {
+func pageOfValues(view *engine.View, r routes.Range, after engine.RecordKey) *lockstepv1.RangeState {
 	out, page := new(lockstepv1.RangeState), newPage(engine.MaxCopiedValues)
 	for v := range view.ValuesIn(r, after) {
-		if !page.reserve(1, len(v.Path)+len(v.Data)+len(v.Principal)) {
+		copied := protoconv.CopiedValue(&v)
+		if !page.reserve(1, proto.Size(copied)) {
 			out.More = true
 			break
 		}
-		out.Page = append(out.Page, protoconv.CopiedValue(&v))
+		out.Page = append(out.Page, copied)
 	}
 	return out
 }

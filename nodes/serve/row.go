@@ -40,6 +40,8 @@ const (
 	eachSession
 	// affectsOthers is checked by the engine. Until access rules exist, it is restricted to operators.
 	affectsOthers
+	// forcesRecord is affectsOthers without a session, so it also needs a permission at some path.
+	forcesRecord
 	// operatorsOnly is for operators.
 	operatorsOnly
 	// readsBelow needs the permission to read something at or below the path, which is a prefix.

@@ -38,6 +38,15 @@ var table = map[protoreflect.Name]*row{
 	"release_lease": {who: secretAndPermission, consistency: inLog, cost: releasing, response: runCommand, check: checkLease},
 	"await_lease":   {who: knowsSecret, consistency: byLeader, cost: bindingQuota, response: awaitLease, check: checkLease},
 
+	// Rate limits and runs. Like a release, the outcome of a run may overdraw the quota.
+	"take_permits":  {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand},
+	"reset_limiter": {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand},
+	"start_run":     {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand},
+	"finish_run":    {who: anyPermission, consistency: inLog, cost: releasing, response: runCommand},
+	"delete_run":    {who: forcesRecord, consistency: inLog, cost: ordinary, response: runCommand},
+	"get_run":       {who: readsLock, path: "path", consistency: asRequested, cost: large, response: getRun, check: checkGetRun},
+	"list_runs":     {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listRuns, check: checkListRuns},
+
 	// The Redis port.
 	"change_keys":  {who: anyPermission, consistency: inLog, cost: byKeys, response: changeKeys, check: checkKeys},
 	"share_script": {who: anyPermission, consistency: byLeader, cost: ordinary, response: shareScript, check: checkScript},

@@ -115,4 +115,5 @@ var encoders = map[string]string{
 	"SessionID": "session", "OwnerID": "owner", "WaiterID": "waiter", "Token": "token", "Version": "version",
 	"Duration": "duration", "LogTime": "logTime", "Position": "position", "List": "accessList", "[]LockRequest": "requested",
 	"[]KeyChange": "keyChanges", "Range": "pathRange", "Clusters": "clusters", "Table": "table", "[]CopiedValue": "copiedValues",
+	"[]RateLimit": "rateLimits",
 }

@@ -658,7 +658,10 @@ type DeleteRun struct {
 	// Run.token, from GetRun. If the record has another token, the request is rejected with
 	// "run_unknown", so a delayed retry cannot delete a later attempt. Over HTTP, the default is the
 	// current record's token.
-	Token         uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	// Delete the job's floor instead of a run, if the floor is not after the timestamp `id`. All
+	// scheduled times that the job has forgotten can then run again. Use it to retire a job.
+	ClearFloor    bool `protobuf:"varint,4,opt,name=clear_floor,json=clearFloor,proto3" json:"clear_floor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -712,6 +715,13 @@ func (x *DeleteRun) GetToken() uint64 {
 		return x.Token
 	}
 	return 0
+}
+
+func (x *DeleteRun) GetClearFloor() bool {
+	if x != nil {
+		return x.ClearFloor
+	}
+	return false
 }
 
 type DeleteRunResponse struct {
@@ -805,11 +815,13 @@ const file_lockstep_v1_run_proto_rawDesc = "" +
 	"\x10ListRunsResponse\x12$\n" +
 	"\x04runs\x18\x01 \x03(\v2\x10.lockstep.v1.RunR\x04runs\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"E\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"f\n" +
 	"\tDeleteRun\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\x04R\x05token\"\x13\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1f\n" +
+	"\vclear_floor\x18\x04 \x01(\bR\n" +
+	"clearFloor\"\x13\n" +
 	"\x11DeleteRunResponse2\xd6\x02\n" +
 	"\n" +
 	"RunService\x12:\n" +

@@ -38,6 +38,9 @@ func (m *move) check(ctx context.Context) error {
 	case source.Values > target.Values+target.FreeLocks || source.ValueBytes > target.ValueBytes+target.FreeValueBytes:
 		return reject("%v has %d values of %d bytes, but cluster %s has room for %d values of %d bytes: choose another one, or move less",
 			m.Range, source.Values, source.ValueBytes, m.To, target.Values+target.FreeLocks, target.ValueBytes+target.FreeValueBytes)
+	case source.Limiters > target.Limiters+target.FreeLimiters || source.Runs > target.Runs+target.FreeRuns:
+		return reject("%v has %d rate limiters and %d run records, but cluster %s has capacity for %d and %d: choose another one, or move less",
+			m.Range, source.Limiters, source.Runs, m.To, target.Limiters+target.FreeLimiters, target.Runs+target.FreeRuns)
 	}
 	m.State = source.RangeState
 	m.opts.report(m.Step, PhaseChecked)

@@ -13,7 +13,7 @@ import (
 // clean deletes what a cluster has in the range of another: values after a move or an attempt, and locks after a restore.
 func (o *Operator) clean(ctx context.Context, c *cluster, r routes.Route) error {
 	state, err := c.breakForeignLocks(ctx, r.Range)
-	if err != nil || state.Served || state.Values == 0 {
+	if err != nil || state.Served || state.Records() == 0 {
 		return err
 	}
 	if err := o.exchange(ctx, c.name, r.Cluster); err != nil {
@@ -26,7 +26,7 @@ func (o *Operator) clean(ctx context.Context, c *cluster, r routes.Route) error 
 	}
 	// The owner's counter is above the numbers of all earlier drains, and below those of all later ones. So this deletes nothing
 	// that a later move has copied, however late it arrives.
-	err = c.deleteValues(ctx, r.Range, owner.table.Counter, func(string) bool { return true }, func() error { return nil })
+	err = c.deleteValues(ctx, r.Range, owner.table.Counter, func(admin.RecordKey) bool { return true }, func() error { return nil })
 	if errors.Is(err, client.ReasonRoutes) {
 		return nil // that move replaces the values
 	}
@@ -59,7 +59,7 @@ func (c *cluster) breakForeignLocks(ctx context.Context, r routes.Range) (admin.
 
 // eachPage passes the values of a range to visit, in at least one page.
 func (c *cluster) eachPage(ctx context.Context, r routes.Range, visit func(admin.RangeState) error) error {
-	after := ""
+	var after admin.RecordKey
 	for {
 		state, err := c.admin.RangeValues(ctx, r, after)
 		if err != nil {
@@ -68,17 +68,19 @@ func (c *cluster) eachPage(ctx context.Context, r routes.Range, visit func(admin
 		if err := visit(state); err != nil || !state.More || len(state.Page) == 0 {
 			return err
 		}
-		after = state.Page[len(state.Page)-1].Path
+		after = state.Page[len(state.Page)-1].Key
 	}
 }
 
 // deleteValues deletes the unwanted values of a range. It calls between before each page.
-func (c *cluster) deleteValues(ctx context.Context, r routes.Range, number uint64, unwanted func(string) bool, between func() error) error {
+func (c *cluster) deleteValues(
+	ctx context.Context, r routes.Range, number uint64, unwanted func(admin.RecordKey) bool, between func() error,
+) error {
 	return c.eachPage(ctx, r, func(state admin.RangeState) error {
 		var deletions []admin.CopiedValue
 		for _, v := range state.Page {
-			if unwanted(v.Path) {
-				deletions = append(deletions, admin.CopiedValue{Path: v.Path})
+			if unwanted(v.Key) {
+				deletions = append(deletions, admin.CopiedValue{Key: v.Key})
 			}
 		}
 		if err := between(); err != nil || len(deletions) == 0 {

@@ -45,7 +45,7 @@ type Step struct {
 	Phase Phase        `json:"phase,omitempty"`
 	// State is what the source had in the range when it was last asked.
 	State admin.RangeState `json:"state"`
-	// Copied counts the values that the target has got.
+	// Copied counts the records that the target has received.
 	Copied uint64 `json:"copied"`
 	// Paused is how long new requests had to wait at most, with PhaseMoved.
 	Paused time.Duration `json:"paused_ns"`

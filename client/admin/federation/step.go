@@ -208,7 +208,7 @@ func (m *move) revoke(ctx context.Context) error {
 // copyValues gives the target the values of the idle range. All pages with the drain's number agree, also those of a mover that shares
 // the drain, so their order does not matter.
 func (m *move) copyValues(ctx context.Context) error {
-	copied := map[string]bool{}
+	copied := map[admin.RecordKey]bool{}
 	// It sends an empty page, too: until the target has seen the number, it accepts the pages of earlier movers.
 	err := m.source.eachPage(ctx, m.Range, func(state admin.RangeState) error {
 		if err := m.checkDrain(state); err != nil {
@@ -219,7 +219,7 @@ func (m *move) copyValues(ctx context.Context) error {
 			return m.target.wrap(err)
 		}
 		for _, v := range state.Page {
-			copied[v.Path] = true
+			copied[v.Key] = true
 		}
 		m.Copied = uint64(len(copied))
 		return m.keepDrain(ctx)
@@ -227,6 +227,6 @@ func (m *move) copyValues(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stale := func(path string) bool { return !copied[path] }
+	stale := func(key admin.RecordKey) bool { return !copied[key] }
 	return m.target.deleteValues(ctx, m.Range, m.drain.Number, stale, func() error { return m.keepDrain(ctx) })
 }

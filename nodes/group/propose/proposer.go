@@ -408,7 +408,7 @@ func origins(batch []pending) (note []byte) {
 	for i, w := range batch {
 		switch w.command.(type) {
 		case *engine.OpenSession, *engine.AcquireLease, *engine.ReleaseLease, *engine.ChangeKeys,
-			*engine.Revoke, *engine.SetRules, *engine.SetACL:
+			*engine.Revoke, *engine.SetRules, *engine.SetACL, *engine.StartRun, *engine.DeleteRun:
 			note = replica.AppendOrigin(note, i+1, w.Origin)
 		}
 	}

@@ -1,0 +1,93 @@
+package engine
+
+import (
+	"math"
+	"math/bits"
+	"time"
+)
+
+// Bucket is a token bucket that refills with Rate permits per Period. It is GCRA, except that it
+// stores the permits in use instead of the time at which they are refilled. So it keeps its meaning
+// under another rate, or in another cluster. The arithmetic is exact, with 128-bit intermediates.
+type Bucket struct {
+	Rate   uint64
+	Period time.Duration
+	// Used + Fraction/Period permits are in use. Fraction is less than Period.
+	Used, Fraction uint64
+}
+
+// inUse returns the permits in use, rounded up.
+func (b Bucket) inUse() uint64 { return b.Used + min(b.Fraction, 1) }
+
+// scaled returns the permits in use, multiplied by Period.
+func (b Bucket) scaled() (hi, lo uint64) {
+	hi, lo = bits.Mul64(b.Used, uint64(b.Period))
+	lo, carry := bits.Add64(lo, b.Fraction, 0)
+	return hi + carry, lo
+}
+
+// after returns the bucket once it has refilled for d.
+func (b Bucket) after(d time.Duration) Bucket {
+	hi, lo := b.scaled()
+	refilledHi, refilledLo := bits.Mul64(b.Rate, uint64(d))
+	lo, borrow := bits.Sub64(lo, refilledLo, 0)
+	hi, borrow = bits.Sub64(hi, refilledHi, borrow)
+	if borrow != 0 {
+		return Bucket{Rate: b.Rate, Period: b.Period}
+	}
+	b.Used, b.Fraction = bits.Div64(hi, lo, uint64(b.Period))
+	return b
+}
+
+// refillTime returns the time until no permit is in use, rounded up.
+func (b Bucket) refillTime() time.Duration {
+	hi, lo := b.scaled()
+	return time.Duration(divideUp(hi, lo, b.Rate))
+}
+
+// timeFor returns the time until a bucket of size burst has supplied this many more permits.
+func (b Bucket) timeFor(permits, burst uint64) time.Duration {
+	if b.inUse()+permits <= burst {
+		return 0
+	}
+	b.Used = b.Used + permits - burst
+	return b.refillTime()
+}
+
+// slowerThan reports whether the bucket's rate is lower than the given one.
+func (b Bucket) slowerThan(rate uint64, period time.Duration) bool {
+	hi, lo := bits.Mul64(b.Rate, uint64(period))
+	otherHi, otherLo := bits.Mul64(rate, uint64(b.Period))
+	return hi < otherHi || hi == otherHi && lo < otherLo
+}
+
+// withRate changes the rate. It keeps the permits in use, rounded up to a multiple of 1/period.
+func (b Bucket) withRate(rate uint64, period time.Duration) Bucket {
+	if b.Fraction != 0 && period != b.Period {
+		hi, lo := bits.Mul64(b.Fraction, uint64(period))
+		fraction := divideUp(hi, lo, uint64(b.Period))
+		b.Used += fraction / uint64(period)
+		b.Fraction = fraction % uint64(period)
+	}
+	b.Rate, b.Period = rate, period
+	return b
+}
+
+// divideUp divides a 128-bit number, and rounds up. The result saturates at the longest duration.
+func divideUp(hi, lo, by uint64) uint64 {
+	if hi >= by {
+		return math.MaxInt64
+	}
+	quotient, remainder := bits.Div64(hi, lo, by)
+	if quotient >= math.MaxInt64 {
+		return math.MaxInt64
+	}
+	return quotient + min(remainder, 1)
+}
+
+func (b Bucket) check() string {
+	if b.Used > MaxRate || b.Fraction >= uint64(b.Period) {
+		return "the number of permits in use is out of range"
+	}
+	return checkRate(b.Rate, b.Period)
+}

@@ -1,0 +1,73 @@
+package engine
+
+// recordsWellFormed: each keyed record is valid, indexed and counted, and all fit the limits.
+func recordsWellFormed(e *Engine) error {
+	var expiring, waiters int
+	for key, r := range e.records.All() {
+		if what := e.checkStoredRecord(r); what != "" {
+			return violated("%v: %s", key, what)
+		}
+		if r.expires != 0 {
+			expiring++
+		}
+		waiters += len(r.waiters)
+	}
+	if expiring != e.expiries.Len() || waiters != e.rateWaiters {
+		return violated("%d records expire, %d indexed; %d waiters, %d counted", expiring, e.expiries.Len(), waiters, e.rateWaiters)
+	}
+	if limiters, runs := e.recordTotals(); uint64(limiters) > e.limits.Limiters() || uint64(runs) > e.limits.Runs() {
+		return violated("%d limiters, %d run records", limiters, runs)
+	}
+	return nil
+}
+
+func (e *Engine) checkStoredRecord(r *keyedRecord) string {
+	_, indexed := e.expiries.Get(expiryKey{r.expires, r.key})
+	switch {
+	case indexed != (r.expires != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunning()):
+		return "wrong expiry"
+	case r.key.Kind == RecordLimiter && (!indexed || r.updated > e.time || len(r.waiters) > MaxRateWaiters || r.bucket.check() != ""):
+		return "invalid limiter"
+	}
+	for i, w := range r.waiters {
+		if w.cost > MaxRate || w.arrival > e.lastArrival || i > 0 && w.arrival < r.waiters[i-1].arrival {
+			return "invalid queue"
+		}
+	}
+	v := r.copyAt(e.time)
+	return firstOf(checkPath(v.Path), checkPrincipal(v.Principal), checkSome("content", v.hasRecord()), v.checkRecord())
+}
+
+// runsHoldTheirLock: each running run has its own exclusive grant, so a job's runs never overlap.
+func runsHoldTheirLock(e *Engine) error {
+	running := 0
+	for key, r := range e.records.All() {
+		if !r.isRunning() {
+			continue
+		}
+		running++
+		l, found := e.locks.Get(key.Path)
+		if !found {
+			return violated("%v is running without a lock", key)
+		}
+		if g, held := l.holders.get(r.run.Token); !held || g.mode != Exclusive || e.running[g.token] != key {
+			return violated("%v is running without its own exclusive grant, token %d", key, r.run.Token)
+		}
+	}
+	if running != len(e.running) {
+		return violated("%d runs are running, %d indexed", running, len(e.running))
+	}
+	return nil
+}
+
+// rateReceiptsWellFormed: the receipts are indexed, and in order of time.
+func rateReceiptsWellFormed(e *Engine) error {
+	var last LogTime
+	for number, r := range e.rateReceipts.All() {
+		if r.at < last || r.at > e.time || e.rateReceiptOf(r.request) != r {
+			return violated("rate limit receipt %d from %d follows one from %d, or is not indexed", number, r.at, last)
+		}
+		last = r.at
+	}
+	return nil
+}

@@ -1,0 +1,306 @@
+package engine
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"lockstep/engine/authz"
+)
+
+// TakePermits charges all of its limits, or none.
+//
+//lockstep:command 36
+type TakePermits struct {
+	Principal string
+	// RequestHash identifies the call across retries and polls. It must cover Principal and Limits.
+	RequestHash [32]byte
+	Limits      []RateLimit
+	// Wait is how much longer the caller is willing to wait.
+	Wait Waiting
+	// Withdraw only removes the request from its queue.
+	Withdraw bool
+}
+
+// RateLimit is a limiter with its settings, and the permits to charge.
+type RateLimit struct {
+	Path string
+	// Key is the hash of the caller's key.
+	Key    string
+	Rate   uint64
+	Period time.Duration
+	Burst  uint64
+	Cost   uint64
+}
+
+// RateDecision is the response to TakePermits. lockstep.v1.RateDecision describes the fields.
+//
+//lockstep:response 0
+type RateDecision struct {
+	Allowed    bool
+	Queued     bool
+	Remaining  uint64
+	RetryAfter time.Duration
+	Position   Position
+}
+
+// ResetLimiter refills a limiter. Its fields are those of TakePermits and RateLimit.
+//
+//lockstep:command 37
+type ResetLimiter struct {
+	Principal   string
+	RequestHash [32]byte
+	Path        string
+	Key         string
+}
+
+// limiter is the content of a RecordLimiter. A limiter without a record has a full bucket.
+type limiter struct {
+	// bucket is the state at the log time updated.
+	bucket  Bucket
+	updated LogTime
+	// waiters is sorted by arrival.
+	waiters []rateWaiter
+}
+
+func (l *RateLimit) recordKey() RecordKey { return RecordKey{RecordLimiter, l.Path, l.Key} }
+
+func (c *TakePermits) check() string {
+	if len(c.Limits) == 0 || len(c.Limits) > MaxLimitsAtOnce {
+		return fmt.Sprintf("the request has %d limits: want 1 to %d", len(c.Limits), MaxLimitsAtOnce)
+	}
+	for i, l := range c.Limits {
+		if what := l.check(); what != "" {
+			return what
+		}
+		if slices.ContainsFunc(c.Limits[:i], func(other RateLimit) bool { return other.recordKey() == l.recordKey() }) {
+			return l.Path + " appears twice with the same key: give each limit its own path"
+		}
+	}
+	if c.Wait < WaitForever {
+		return "the wait is negative: use -1 to wait without a limit"
+	}
+	return checkPrincipal(c.Principal)
+}
+
+func (l *RateLimit) check() string {
+	switch what := firstOf(checkPath(l.Path), checkHash(l.Key), checkRate(l.Rate, l.Period)); {
+	case what != "":
+		return what
+	case l.Burst == 0 || l.Burst > MaxRate:
+		return fmt.Sprintf("the burst is %d: want 1 to %d", l.Burst, MaxRate)
+	case l.Cost == 0 || l.Cost > l.Burst:
+		return fmt.Sprintf("the cost is %d: want 1 to the burst, %d", l.Cost, l.Burst)
+	case l.Burst > l.Rate && Bucket{Rate: l.Rate, Period: l.Period, Used: l.Burst}.refillTime() > MaxPeriod:
+		return fmt.Sprintf("a burst of %d takes over 10 years to refill at %d per %v: lower it", l.Burst, l.Rate, l.Period)
+	default:
+		return ""
+	}
+}
+
+func checkRate(rate uint64, period time.Duration) string {
+	switch {
+	case rate == 0 || rate > MaxRate:
+		return fmt.Sprintf("the rate is %d: want 1 to %d permits per period", rate, MaxRate)
+	case period < MinPeriod || period > MaxPeriod:
+		return fmt.Sprintf("the period is %v: want %v to 10 years", period, MinPeriod)
+	default:
+		return ""
+	}
+}
+
+func checkHash(hash string) string { return checkText("hash", hash, HashTextBytes) }
+
+func (c *ResetLimiter) check() string {
+	return firstOf(checkPath(c.Path), checkHash(c.Key), checkPrincipal(c.Principal))
+}
+
+// A demand is one limit of the request being decided.
+type demand struct {
+	*RateLimit
+	// record is touched and up to date, or nil if the limiter has none.
+	record *keyedRecord
+	// ahead is the total cost of the waiters that come before the request.
+	ahead uint64
+}
+
+// available returns the permits that are left after the given number is set aside.
+func (d *demand) available(setAside uint64) uint64 {
+	if d.record != nil {
+		setAside += d.record.bucket.inUse()
+	}
+	return d.Burst - min(d.Burst, setAside)
+}
+
+func (e *Engine) takePermits(c *TakePermits) Result {
+	id := requestIDOf(&c.RequestHash)
+	if r := e.rateReceiptOf(id); r != nil {
+		return &RateDecision{Allowed: true, Remaining: r.remaining, Position: e.position()}
+	}
+	u := e.caller(c.Principal)
+	uses := make([]use, 0, MaxLimitsAtOnce)
+	for i := range c.Limits {
+		uses = append(uses, use{path: c.Limits[i].Path, isNew: !c.Withdraw})
+	}
+	if rejection := e.admitCaller(u, authz.Acquire, uses...); rejection != nil {
+		return rejection
+	}
+	demands := make([]demand, 0, MaxLimitsAtOnce)
+	for i := range c.Limits {
+		demands = append(demands, demand{RateLimit: &c.Limits[i], record: e.findLimiter(c.Limits[i].recordKey())})
+	}
+	arrival := e.leaveRateQueue(demands, id)
+	if c.Withdraw {
+		return e.decided(demands, RateDecision{})
+	}
+	allowed := true
+	for i := range demands {
+		d := &demands[i]
+		d.ahead = e.costAhead(d.record, arrival)
+		allowed = allowed && d.available(d.ahead) >= d.Cost
+	}
+	if allowed {
+		return e.allow(u, id, demands)
+	}
+	blocker, turn := longestWait(demands)
+	if c.Wait != WaitForever && turn > time.Duration(c.Wait) {
+		return e.decided(demands, RateDecision{RetryAfter: turn})
+	}
+	poll := e.joinRateQueue(u, blocker, rateWaiter{request: id, arrival: arrival}, turn, c.Wait)
+	return e.decided(demands, RateDecision{Queued: true, RetryAfter: poll})
+}
+
+// allow charges a request that all its buckets cover, unless the cluster cannot store that.
+func (e *Engine) allow(u *user, id requestID, demands []demand) Result {
+	if rejection := e.checkRateCapacity(u, demands); rejection != nil {
+		return rejection
+	}
+	for i := range demands {
+		d := &demands[i]
+		if d.record == nil {
+			d.record = &keyedRecord{key: d.recordKey(), principal: u.Principal, limiter: limiter{updated: e.time}}
+			e.insertRecord(d.record)
+		}
+		d.record.bucket = d.record.bucket.withRate(d.Rate, d.Period)
+		d.record.bucket.Used += d.Cost
+	}
+	decision := e.decided(demands, RateDecision{Allowed: true})
+	e.keepRateReceipt(rateReceipt{request: id, principal: u.Principal, at: e.time, remaining: decision.Remaining})
+	return decision
+}
+
+// checkRateCapacity rejects a request whose receipt or new limiters would exceed a limit or a quota.
+func (e *Engine) checkRateCapacity(u *user, demands []demand) Result {
+	rejection := e.exceeded(u.permissions, limitRateReceipts, e.limits.RateReceipts(), e.rateReceipts.Len()+1, u.rateReceipts+1)
+	var missing []string
+	for _, d := range demands {
+		if d.record == nil {
+			missing = append(missing, d.Path)
+		}
+	}
+	if rejection != nil || len(missing) == 0 {
+		return rejection
+	}
+	limiters, _ := e.recordTotals()
+	return e.checkRecordCapacity(u, &limiterBudget, limiters, missing...)
+}
+
+// longestWait returns the first limit that blocks a request longest, and for how long. It stores
+// the request's rates where they are faster, so that a raise also helps callers that are blocked. A
+// slower rate must not apply to permits from a larger burst: that could block a key for years.
+func longestWait(demands []demand) (blocker *demand, longest time.Duration) {
+	for i := range demands {
+		d := &demands[i]
+		if d.record == nil {
+			continue
+		}
+		if d.record.bucket.slowerThan(d.Rate, d.Period) {
+			d.record.bucket = d.record.bucket.withRate(d.Rate, d.Period)
+		}
+		if wait := d.record.bucket.timeFor(d.ahead+d.Cost, d.Burst); wait > longest {
+			blocker, longest = d, wait
+		}
+	}
+	return blocker, longest
+}
+
+// decided updates the expiry of a request's limiters, and completes its response.
+func (e *Engine) decided(demands []demand, decision RateDecision) *RateDecision {
+	decision.Remaining = math.MaxUint64
+	decision.Position = e.position()
+	for _, d := range demands {
+		decision.Remaining = min(decision.Remaining, d.available(e.costAhead(d.record, 0 /* arrival */)))
+		if d.record != nil {
+			e.scheduleLimiter(d.record)
+		}
+	}
+	return &decision
+}
+
+func (e *Engine) resetLimiter(c *ResetLimiter) Result {
+	id := requestIDOf(&c.RequestHash)
+	if e.rateReceiptOf(id) != nil {
+		return &Done{Position: e.position()}
+	}
+	u := e.caller(c.Principal)
+	if rejection := e.admitCaller(u, authz.Acquire, use{path: c.Path, isNew: true}); rejection != nil {
+		return rejection
+	}
+	if rejection := e.checkRateCapacity(u, nil); rejection != nil {
+		return rejection
+	}
+	if r := e.findLimiter(RecordKey{RecordLimiter, c.Path, c.Key}); r != nil {
+		r.bucket.Used, r.bucket.Fraction = 0, 0
+		e.expireLimiter(r)
+	}
+	e.keepRateReceipt(rateReceipt{request: id, principal: c.Principal, at: e.time})
+	return &Done{Position: e.position()}
+}
+
+// findLimiter returns a refreshed limiter, or nil.
+func (e *Engine) findLimiter(key RecordKey) *keyedRecord {
+	r, found := e.records.Get(key)
+	if !found {
+		return nil
+	}
+	return e.refreshLimiter(r)
+}
+
+// refreshLimiter touches a limiter, refills it, and drops the waiters that have stopped polling.
+func (e *Engine) refreshLimiter(r *keyedRecord) *keyedRecord {
+	r = e.touchRecord(r)
+	r.bucket = r.bucket.after(e.time.Sub(r.updated))
+	r.updated = e.time
+	e.dropRateWaiters(r, func(w *rateWaiter) bool { return e.time.Sub(w.pollAt) >= PollGrace })
+	return r
+}
+
+// scheduleLimiter makes sure that a refreshed limiter is examined when its bucket is full or, if it
+// has waiters, when the first may lose its place. It never postpones the examination, so most
+// requests do not change the index.
+func (e *Engine) scheduleLimiter(r *keyedRecord) {
+	at := MaxLogTime
+	if len(r.waiters) == 0 {
+		at = expiryAfter(e.time, r.bucket.refillTime())
+	} else {
+		for i := range r.waiters {
+			at = min(at, r.waiters[i].pollAt)
+		}
+		at = expiryAfter(at, PollGrace)
+	}
+	if r.expires == 0 || at < r.expires {
+		e.setExpiry(r, at)
+	}
+}
+
+// expireLimiter deletes a limiter that is full and has no waiters, and reschedules any other.
+func (e *Engine) expireLimiter(r *keyedRecord) {
+	r = e.refreshLimiter(r)
+	if r.bucket.inUse() == 0 && len(r.waiters) == 0 {
+		e.deleteRecord(r)
+		return
+	}
+	e.setExpiry(r, 0)
+	e.scheduleLimiter(r)
+}

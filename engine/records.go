@@ -1,0 +1,238 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/api/lockpath"
+	"lockstep/engine/authz"
+	"lockstep/engine/logtime"
+)
+
+// Rate limiters, runs and floors are keyed records. They are independent of locks and sessions, and
+// share one tree and the code for accounting, expiry, snapshots and moves.
+
+// RecordKind numbers the kinds of keyed records as lockstep.v1.RecordKind does.
+//
+//lockstep:enum Record
+type RecordKind uint8
+
+// RecordKey identifies a keyed record. In a move, Kind 0 identifies the value at Path.
+type RecordKey struct {
+	Kind RecordKind
+	Path string
+	ID   string
+}
+
+func (k RecordKey) compare(l RecordKey) int {
+	switch {
+	case k.Kind != l.Kind:
+		return cmp.Compare(k.Kind, l.Kind)
+	case k.Path != l.Path:
+		return strings.Compare(k.Path, l.Path)
+	default:
+		return strings.Compare(k.ID, l.ID)
+	}
+}
+
+type keyedRecord struct {
+	record
+	dirty uint32
+	key   RecordKey
+	// principal created the record, and is charged for it.
+	principal string
+	// expires is when expireRecords next examines the record, or 0 for never.
+	expires LogTime
+
+	// The key's kind determines which of these is set.
+	limiter
+	run   *attempt
+	floor string
+}
+
+type expiryKey struct {
+	at  LogTime
+	key RecordKey
+}
+
+func (k expiryKey) compare(l expiryKey) int {
+	if k.at != l.at {
+		return cmp.Compare(k.at, l.at)
+	}
+	return k.key.compare(l.key)
+}
+
+// insertRecord adds a record, which counts as touched.
+func (e *Engine) insertRecord(r *keyedRecord) {
+	r.generation = e.generation
+	e.digest.keyed(r)
+	e.indexRecord(r)
+}
+
+func (e *Engine) indexRecord(r *keyedRecord) {
+	u := e.userOf(r.principal)
+	r.principal = u.Principal // shares the string
+	*u.recordsOf(r.key.Kind)++
+	e.records.Insert(e.generation, r.key, r)
+	if r.expires != 0 {
+		e.expiries.Insert(0, expiryKey{r.expires, r.key}, struct{}{})
+	}
+	for i := range r.waiters {
+		e.countRateWaiter(&r.waiters[i], 1)
+	}
+	if r.isRunning() {
+		e.running[r.run.Token] = r.key
+	}
+}
+
+// touchRecord returns a record that may be changed. r must not be used any more.
+func (e *Engine) touchRecord(r *keyedRecord) *keyedRecord {
+	if r.generation != e.generation {
+		r = new(*r)
+		r.generation = e.generation
+		r.waiters = slices.Clone(r.waiters)
+		if r.run != nil {
+			r.run = new(*r.run)
+		}
+		e.records.Replace(e.generation, r.key, r)
+	}
+	e.digest.keyed(r)
+	return r
+}
+
+func (e *Engine) deleteRecord(r *keyedRecord) {
+	r = e.touchRecord(r)
+	e.setExpiry(r, 0)
+	e.dropRateWaiters(r, anyRateWaiter)
+	if r.isRunning() {
+		delete(e.running, r.run.Token)
+	}
+	e.records.Delete(e.generation, r.key)
+	e.digest.dropKeyed(r)
+	u := e.users[r.principal]
+	*u.recordsOf(r.key.Kind)--
+	e.forgetUser(u)
+}
+
+// recordsOf returns the counter for a kind. Floors count as run records.
+func (u *user) recordsOf(kind RecordKind) *uint32 {
+	if kind == RecordLimiter {
+		return &u.Limiters
+	}
+	return &u.Runs
+}
+
+// recordTotals returns the numbers of rate limiters and run records in the cluster.
+func (st *state) recordTotals() (limiters, runs int) {
+	limiters = st.records.Rank(RecordKey{Kind: RecordRun})
+	return limiters, st.records.Len() - limiters
+}
+
+// countRecords counts the records of some kinds in ranges of paths.
+func (st *state) countRecords(kinds []RecordKind, spans ...authz.Span) (n int) {
+	for _, kind := range kinds {
+		for _, span := range spans {
+			n += st.records.Rank(RecordKey{Kind: kind, Path: span.To}) - st.records.Rank(RecordKey{Kind: kind, Path: span.From})
+		}
+	}
+	return n
+}
+
+// caller returns the usage, permissions and quota of a sessionless command's principal. It is for
+// reading only, because the principal may have no user yet.
+func (e *Engine) caller(principal string) *user {
+	u := e.users[principal]
+	if u == nil {
+		u = &user{Usage: Usage{Principal: principal}}
+	}
+	e.refreshPermissions(u)
+	return u
+}
+
+// admitCaller checks the permissions and then the routes of a sessionless command.
+func (e *Engine) admitCaller(u *user, needs authz.Permissions, uses ...use) Result {
+	for _, used := range uses {
+		if !u.permissions.May(needs, used.path) {
+			return e.lacksAt(needs, used.path)
+		}
+	}
+	if e.federation == nil {
+		return nil
+	}
+	rejection := e.rejectUses(uses)
+	if rejection == nil {
+		return nil
+	}
+	rejection.Position = e.position()
+	return rejection
+}
+
+// A recordBudget is the capacity for either rate limiters or run records.
+type recordBudget struct {
+	name  string
+	kinds []RecordKind
+	limit func(Limits) uint64
+	quota func(authz.Quota) uint32
+}
+
+var (
+	limiterBudget = recordBudget{limitLimiters, []RecordKind{RecordLimiter}, Limits.Limiters, func(q authz.Quota) uint32 { return q.Limiters }}
+	runBudget     = recordBudget{limitRuns, []RecordKind{RecordRun, RecordFloor}, Limits.Runs, func(q authz.Quota) uint32 { return q.Runs }}
+)
+
+// checkRecordCapacity rejects new records, one for each path, that would exceed a limit or a quota.
+func (e *Engine) checkRecordCapacity(u *user, b *recordBudget, used int, paths ...string) Result {
+	own := int(*u.recordsOf(b.kinds[0])) + len(paths)
+	if rejection := e.exceeded(u.permissions, b.name, b.limit(e.limits), used+len(paths), own); rejection != nil || e.acl == nil {
+		return rejection
+	}
+	if quota := b.quota(u.quota); quota != 0 && own > int(quota) {
+		return e.quotaReached(quota, b.name+" of this principal")
+	}
+	added := map[string]int{}
+	for _, path := range paths {
+		namespace := lockpath.Namespace(path)
+		added[namespace]++
+		quota := b.quota(e.acl.QuotaIn(namespace))
+		if quota != 0 && e.countRecords(b.kinds, authz.Spans(namespace)...)+added[namespace] > int(quota) {
+			return e.quotaReached(quota, b.name+" in "+namespace)
+		}
+	}
+	return nil
+}
+
+// expiryAfter returns the first whole second of log time that is at least d after t, and never 0.
+// The rounding lets one Tick expire many records.
+func expiryAfter(t LogTime, d time.Duration) LogTime {
+	const second = LogTime(time.Second)
+	return min((logtime.Add(t, max(d, 1))+second-1)/second*second, MaxLogTime)
+}
+
+// setExpiry changes the expiry of a touched record.
+func (e *Engine) setExpiry(r *keyedRecord, at LogTime) {
+	if r.expires != 0 {
+		e.expiries.Delete(0, expiryKey{r.expires, r.key})
+	}
+	r.expires = at
+	if at != 0 {
+		e.expiries.Insert(0, expiryKey{at, r.key}, struct{}{})
+	}
+}
+
+// expireRecords examines at most Limits.DuePerEntry records whose expiry has passed.
+func (e *Engine) expireRecords() {
+	for range e.limits.DuePerEntry {
+		due, _, found := e.expiries.Min()
+		if !found || due.at > e.time {
+			return
+		}
+		r, _ := e.records.Get(due.key)
+		if r.key.Kind == RecordLimiter {
+			e.expireLimiter(r)
+		} else {
+			e.expireRun(r)
+		}
+	}
+}

@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"iter"
+
+	"lockstep/api/routes"
+	"lockstep/engine/authz"
+)
+
+// recordsAfter yields the records of one kind in sorted ranges of paths, starting after a key.
+func (st *state) recordsAfter(kind RecordKind, spans []authz.Span, after RecordKey) iter.Seq[*keyedRecord] {
+	return func(yield func(*keyedRecord) bool) {
+		for _, span := range spans {
+			from := RecordKey{Kind: kind, Path: span.From}
+			if from.compare(after) < 0 {
+				from = after
+			}
+			for key, r := range st.records.From(from) {
+				if key.Kind != kind || key.Path >= span.To {
+					break
+				}
+				if key != after && !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// recordsInRange yields the keyed records of a range after a key. The cluster must have a table.
+func (v *View) recordsInRange(in routes.Range, after RecordKey) iter.Seq[*keyedRecord] {
+	return func(yield func(*keyedRecord) bool) {
+		for kind := RecordLimiter; kind <= RecordFloor; kind++ {
+			for r := range v.recordsAfter(kind, authz.Spans(in.Prefix), after) {
+				if v.Routes().Routes.Contains(in, r.key.Path) && !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// copyAt returns the record's state at now. It has no log times, which differ between clusters.
+func (r *keyedRecord) copyAt(now LogTime) CopiedValue {
+	v := CopiedValue{Kind: r.key.Kind, Path: r.key.Path, ID: r.key.ID, Principal: r.principal}
+	switch r.key.Kind {
+	case RecordLimiter:
+		v.Bucket = new(r.bucket.after(now.Sub(r.updated)))
+	case RecordRun:
+		v.Run = new(r.run.Run)
+		v.NonceHash = r.run.nonceHash
+		if r.expires != 0 {
+			v.ExpiresIn = max(r.expires.Sub(now), 1)
+		}
+	case RecordFloor:
+		v.Floor = r.floor
+	}
+	return v
+}
+
+func (v *CopiedValue) key() RecordKey { return RecordKey{v.Kind, v.Path, v.ID} }
+
+// hasRecord reports whether v writes a keyed record. Otherwise it is a value or a deletion.
+func (v *CopiedValue) hasRecord() bool { return v.Bucket != nil || v.Run != nil || v.Floor != "" }
+
+// checkRecord validates the fields of a keyed record.
+func (v *CopiedValue) checkRecord() string {
+	want := CopiedValue{Kind: v.Kind, Path: v.Path, ID: v.ID, Principal: v.Principal}
+	what := checkText("record ID", v.ID, len(namedPrefix)+MaxRunIDBytes)
+	switch {
+	case v.Kind == 0:
+		want = CopiedValue{Path: v.Path, Data: v.Data, Version: v.Version, Principal: v.Principal}
+	case v.Kind == RecordLimiter && v.Bucket != nil:
+		want.Bucket = v.Bucket
+		what = firstOf(checkHash(v.ID), v.Bucket.check())
+	case v.Kind == RecordRun && v.Run != nil && v.key() == runKey(v.Run.Path, v.Run.ID):
+		want.Run = v.Run
+		want.NonceHash = v.NonceHash
+		want.ExpiresIn = max(v.ExpiresIn, 0)
+		what = firstOf(checkHash(v.NonceHash), v.Run.check())
+	case v.Kind == RecordFloor && v.ID == "" && isScheduled(v.Floor):
+		want.Floor = v.Floor
+	}
+	if *v != want || v.Kind > RecordFloor {
+		return "the fields of a copied record do not match its kind and ID"
+	}
+	return what
+}
+
+// checkCopiedRecords rejects a page whose keyed records would exceed the cluster's limits.
+func (e *Engine) checkCopiedRecords(page []CopiedValue) Result {
+	limiters, runs := e.recordTotals()
+	for i := range page {
+		switch _, found := e.records.Get(page[i].key()); {
+		case found || !page[i].hasRecord():
+		case page[i].Kind == RecordLimiter:
+			limiters++
+		default:
+			runs++
+		}
+	}
+	switch {
+	case uint64(limiters) > e.limits.Limiters():
+		return e.exhausted(limitLimiters)
+	case uint64(runs) > e.limits.Runs():
+		return e.exhausted(limitRuns)
+	default:
+		return nil
+	}
+}
+
+// putCopiedRecord replaces or deletes a keyed record.
+func (e *Engine) putCopiedRecord(v *CopiedValue) {
+	if old, found := e.records.Get(v.key()); found {
+		e.deleteRecord(old)
+	}
+	if !v.hasRecord() {
+		return
+	}
+	r := &keyedRecord{key: v.key(), principal: v.Principal}
+	switch v.Kind {
+	case RecordLimiter:
+		r.limiter = limiter{bucket: *v.Bucket, updated: e.time}
+		r.expires = expiryAfter(e.time, r.bucket.refillTime())
+	case RecordRun:
+		r.run = &attempt{Run: *v.Run, nonceHash: v.NonceHash}
+		if v.ExpiresIn != 0 {
+			r.expires = expiryAfter(e.time, v.ExpiresIn)
+		}
+	case RecordFloor:
+		r.floor = v.Floor
+	}
+	e.insertRecord(r)
+}

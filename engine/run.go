@@ -1,0 +1,274 @@
+package engine
+
+import (
+	"fmt"
+	"time"
+
+	"lockstep/engine/authz"
+)
+
+// RunState numbers the states of a run as lockstep.v1.RunState does.
+//
+//lockstep:enum Run
+type RunState uint8
+
+// Run is the latest attempt of a run ID. lockstep.v1.Run describes the fields.
+type Run struct {
+	Path        string
+	ID          string
+	State       RunState
+	Attempts    uint32
+	Token       Token
+	Principal   string
+	Host        string
+	StartTime   string
+	DurationMs  uint64
+	RetentionMs uint64
+}
+
+// attempt is the content of a RecordRun.
+type attempt struct {
+	Run
+	nonceHash string
+	// started is needed only while the run is running.
+	started LogTime
+}
+
+// StartRun records the start of a run under the exclusive grant with Token. An ID in canonical
+// RFC 3339 format, in UTC, is a scheduled time. Any other ID is a name.
+//
+//lockstep:command 38
+type StartRun struct {
+	Principal string
+	Path      string
+	ID        string
+	Token     Token
+	// NonceHash identifies the attempt.
+	NonceHash string
+	Host      string
+	// StartTime is the leader's wall clock. The engine only stores it.
+	StartTime string
+	// Retry allows another attempt after a failed or unfinished one, and Rerun after any.
+	Retry, Rerun bool
+	RetentionMs  uint64
+}
+
+// RunStarted is the response to StartRun: the caller may run the job.
+//
+//lockstep:response 0
+type RunStarted struct {
+	Run      Run
+	Position Position
+}
+
+// FinishRun records the outcome of the principal's attempt with NonceHash.
+//
+//lockstep:command 39
+type FinishRun struct {
+	Principal string
+	Path      string
+	ID        string
+	NonceHash string
+	Outcome   RunState
+}
+
+// RunFinished is the response to FinishRun.
+//
+//lockstep:response 0
+type RunFinished struct {
+	Run      Run
+	Position Position
+}
+
+// DeleteRun deletes a run record if its latest attempt has Token.
+//
+//lockstep:command 40
+type DeleteRun struct {
+	Principal string
+	Path      string
+	ID        string
+	Token     Token
+	// ClearFloor deletes the job's floor instead, if that is not after ID.
+	ClearFloor bool
+}
+
+// RunChange reports that a run has entered its State, or that a DeleteRun has deleted it. It is not
+// an Event, because it concerns no lock and no watch. A deleted floor has only Path and ID.
+type RunChange struct {
+	Run
+	Deleted bool
+	// Command is as in Event.
+	Command uint32
+}
+
+func checkRun(principal, path, id string) string {
+	return firstOf(checkPrincipal(principal), checkPath(path), checkSome("run ID", id != ""), checkText("run ID", id, MaxRunIDBytes))
+}
+
+func (r *Run) check() string {
+	if r.RetentionMs > uint64(MaxRetention.Milliseconds()) {
+		return fmt.Sprintf("the retention is %d ms: want at most 10 years, or 0 for no limit", r.RetentionMs)
+	}
+	return firstOf(
+		checkRun(r.Principal, r.Path, r.ID), checkSome("token", r.Token > 0), checkSome("state", r.State >= RunRunning && r.State <= RunUnfinished),
+		checkText("host", r.Host, MaxHostBytes), checkText("start time", r.StartTime, len(time.RFC3339Nano)),
+	)
+}
+
+func (c *StartRun) firstAttempt() Run {
+	return Run{
+		Path: c.Path, ID: c.ID, State: RunRunning, Attempts: 1, Token: c.Token,
+		Principal: c.Principal, Host: c.Host, StartTime: c.StartTime, RetentionMs: c.RetentionMs,
+	}
+}
+
+func (c *StartRun) check() string {
+	run := c.firstAttempt()
+	return firstOf(run.check(), checkHash(c.NonceHash))
+}
+
+func (c *FinishRun) check() string {
+	if c.Outcome != RunSucceeded && c.Outcome != RunFailed {
+		return "the outcome must be RUN_STATE_SUCCEEDED or RUN_STATE_FAILED"
+	}
+	return firstOf(checkRun(c.Principal, c.Path, c.ID), checkHash(c.NonceHash))
+}
+
+func (c *DeleteRun) check() string {
+	if c.ClearFloor && !isScheduled(c.ID) {
+		return "to clear a floor, the ID must be a timestamp"
+	}
+	return firstOf(checkRun(c.Principal, c.Path, c.ID), checkSome("token", c.Token > 0 || c.ClearFloor))
+}
+
+func (r *keyedRecord) isRunning() bool { return r != nil && r.run != nil && r.run.State == RunRunning }
+
+func (e *Engine) startRun(c *StartRun) Result {
+	u := e.caller(c.Principal)
+	// The grant keeps a draining range busy, so the record is written before the range is copied.
+	if rejection := e.admitCaller(u, authz.Acquire, use{path: c.Path}); rejection != nil {
+		return rejection
+	}
+	if rejection := e.checkRunGrant(c.Principal, c.Path, c.Token); rejection != nil {
+		return rejection
+	}
+	key := runKey(c.Path, c.ID)
+	r, found := e.records.Get(key)
+	_, busy := e.running[c.Token]
+	switch {
+	case r.isRunning() && r.run.nonceHash == c.NonceHash:
+		return &RunStarted{Run: r.run.Run, Position: e.position()}
+	case found && !c.mayRepeat(r.run):
+		return e.alreadyRun(r)
+	case busy:
+		return e.reject(ReasonRunActive)
+	}
+	next := &keyedRecord{key: key, principal: c.Principal, run: &attempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, started: e.time}}
+	if found {
+		next.principal = r.principal
+		next.run.Attempts += r.run.Attempts
+		e.deleteRecord(r)
+	} else if rejection := e.admitNewRun(u, key); rejection != nil {
+		return rejection
+	}
+	e.insertRecord(next)
+	e.reportRun(RunChange{Run: next.run.Run})
+	return &RunStarted{Run: next.run.Run, Position: e.position()}
+}
+
+// mayRepeat reports whether the command may follow an earlier attempt. It needs a new grant, so
+// that a delayed copy of an earlier command cannot start the run again. It also needs a new nonce,
+// so that the earlier attempt cannot finish this one.
+func (c *StartRun) mayRepeat(last *attempt) bool {
+	return c.Token != last.Token && c.NonceHash != last.nonceHash && (c.Rerun || c.Retry && last.State != RunSucceeded)
+}
+
+// checkRunGrant rejects a token unless it belongs to a valid exclusive grant of the principal.
+func (e *Engine) checkRunGrant(principal, path string, token Token) Result {
+	if rejection := e.mayWrite(path, token); rejection != nil {
+		return rejection
+	}
+	l, _ := e.findLock(path)
+	g, _ := l.holders.get(token)
+	switch s, found := e.sessions.Get(g.session); {
+	case !found || s.client.Principal != principal || s.lost != 0:
+		return e.reject(ReasonNotHolder)
+	case g.terms().revocation != 0:
+		return e.reject(ReasonRevoked)
+	default:
+		return nil
+	}
+}
+
+func (e *Engine) alreadyRun(r *keyedRecord) Result {
+	rejection := e.reject(ReasonAlreadyRun)
+	rejection.Run = new(r.run.Run)
+	return rejection
+}
+
+func (e *Engine) finishRun(c *FinishRun) Result {
+	r, found := e.records.Get(runKey(c.Path, c.ID))
+	// Without its grant, the run does not keep the range busy, and may have been copied already.
+	late := found && r.run.State == RunUnfinished
+	if rejection := e.admitCaller(e.caller(c.Principal), authz.Acquire, use{path: c.Path, isNew: late}); rejection != nil {
+		return rejection
+	}
+	switch {
+	case !found || r.run.nonceHash != c.NonceHash || r.run.Principal != c.Principal:
+		return e.reject(ReasonRunUnknown)
+	case late || r.isRunning():
+		r = e.endRun(r, c.Outcome)
+	case r.run.State != c.Outcome:
+		return e.alreadyRun(r)
+	}
+	return &RunFinished{Run: r.run.Run, Position: e.position()}
+}
+
+// endRun sets the state of a running or unfinished run, and returns its touched record.
+func (e *Engine) endRun(r *keyedRecord, state RunState) *keyedRecord {
+	r = e.touchRecord(r)
+	if r.isRunning() {
+		delete(e.running, r.run.Token)
+		r.run.DurationMs = uint64(e.time.Sub(r.run.started).Milliseconds())
+	}
+	if r.run.RetentionMs != 0 {
+		e.setExpiry(r, expiryAfter(e.time, time.Duration(r.run.RetentionMs)*time.Millisecond))
+	}
+	r.run.State = state
+	e.reportRun(RunChange{Run: r.run.Run})
+	return r
+}
+
+// interruptRun marks a grant's running run, if any, as unfinished. The grant has ended, was
+// converted, or has lost its session.
+func (e *Engine) interruptRun(token Token) {
+	if key, found := e.running[token]; found {
+		r, _ := e.records.Get(key)
+		e.endRun(r, RunUnfinished)
+	}
+}
+
+func (e *Engine) deleteRun(c *DeleteRun) Result {
+	if rejection := e.admitCaller(e.caller(c.Principal), authz.Force, use{path: c.Path, isNew: true}); rejection != nil {
+		return rejection
+	}
+	key := runKey(c.Path, c.ID)
+	switch r, found := e.records.Get(key); {
+	case c.ClearFloor:
+		e.clearFloor(key)
+	case !found:
+	case r.run.Token != c.Token:
+		return e.reject(ReasonRunUnknown)
+	case r.isRunning():
+		return e.reject(ReasonRunActive)
+	default:
+		e.reportRun(RunChange{Run: r.run.Run, Deleted: true})
+		e.deleteRecord(r)
+	}
+	return &Done{Position: e.position()}
+}
+
+func (e *Engine) reportRun(change RunChange) {
+	change.Command = e.command
+	e.runChanges = append(e.runChanges, change)
+}

@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"iter"
+	"strings"
+	"time"
+)
+
+// A job forgets its oldest scheduled runs. Its floor is the newest time that it has forgotten. A
+// time at or below the floor may have run, so it cannot start unless it still has a record.
+
+const (
+	// These prefixes of RecordKey.ID keep a job's scheduled runs together.
+	namedPrefix, scheduledPrefix, afterScheduled = "n", "t", "u"
+	// evictionsPerStart is more than 1, so that a job's history can shrink.
+	evictionsPerStart = 4
+	// expiryDeferral is how long a run's expiry is postponed while its range is moving.
+	expiryDeferral = time.Minute
+)
+
+func isScheduled(id string) bool {
+	at, err := time.ParseInLocation(time.RFC3339Nano, id, time.UTC)
+	return err == nil && at.UTC().Format(time.RFC3339Nano) == id
+}
+
+// runKey returns the key of a run. Without their final Z, times sort correctly even if only some
+// have fractional seconds.
+func runKey(path, id string) RecordKey {
+	if isScheduled(id) {
+		return RecordKey{RecordRun, path, scheduledPrefix + strings.TrimSuffix(id, "Z")}
+	}
+	return RecordKey{RecordRun, path, namedPrefix + id}
+}
+
+// floorOf returns a job's floor record, and the RecordKey.ID of that time. It returns nil and "" if
+// the job has no floor.
+func (st *state) floorOf(path string) (r *keyedRecord, id string) {
+	r, found := st.records.Get(RecordKey{Kind: RecordFloor, Path: path})
+	if !found {
+		return nil, ""
+	}
+	return r, runKey(path, r.floor).ID
+}
+
+// admitNewRun makes space for a run ID that has no record, or rejects it and changes nothing.
+func (e *Engine) admitNewRun(u *user, key RecordKey) Result {
+	_, runs := e.recordTotals()
+	if !strings.HasPrefix(key.ID, scheduledPrefix) {
+		return e.checkRecordCapacity(u, &runBudget, runs, key.Path)
+	}
+	floor, floorID := e.floorOf(key.Path)
+	evicted := e.runsToEvict(key.Path, e.limits.scheduledRunsKept(runs))
+	if key.ID <= floorID || len(evicted) > 0 && key.ID < evicted[len(evicted)-1].key.ID {
+		return e.reject(ReasonRunTooOld)
+	}
+	freed := len(evicted)
+	if floor == nil {
+		freed-- // the first eviction creates the floor
+	}
+	if freed <= 0 {
+		if rejection := e.checkRecordCapacity(u, &runBudget, runs, key.Path); rejection != nil {
+			return rejection
+		}
+	}
+	for _, r := range evicted {
+		e.forgetRun(r)
+	}
+	return nil
+}
+
+// runsToEvict returns the oldest scheduled runs that a new one displaces. None is running, because
+// a job has one running run at a time.
+func (e *Engine) runsToEvict(path string, kept int) (evicted []*keyedRecord) {
+	oldest := RecordKey{RecordRun, path, scheduledPrefix}
+	count := e.records.Rank(RecordKey{RecordRun, path, afterScheduled}) - e.records.Rank(oldest)
+	for _, r := range e.records.From(oldest) {
+		if len(evicted) >= min(count+1-kept, evictionsPerStart) {
+			break
+		}
+		evicted = append(evicted, r)
+	}
+	return evicted
+}
+
+// forgetRun deletes a run, and raises the job's floor if the run was scheduled.
+func (e *Engine) forgetRun(r *keyedRecord) {
+	switch floor, floorID := e.floorOf(r.key.Path); {
+	case !strings.HasPrefix(r.key.ID, scheduledPrefix):
+	case floor == nil:
+		e.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, floor: r.run.ID})
+	case floorID < r.key.ID:
+		e.touchRecord(floor).floor = r.run.ID
+	}
+	e.deleteRecord(r)
+}
+
+// clearFloor deletes a job's floor, unless it is after the given run.
+func (e *Engine) clearFloor(upTo RecordKey) {
+	if floor, id := e.floorOf(upTo.Path); floor != nil && id <= upTo.ID {
+		e.reportRun(RunChange{Run: Run{Path: upTo.Path, ID: floor.floor}, Deleted: true})
+		e.deleteRecord(floor)
+	}
+}
+
+// expireRun forgets a run whose retention has ended. A move compares the records of two clusters,
+// so they must not change in a range that is draining or not served.
+func (e *Engine) expireRun(r *keyedRecord) {
+	if e.federation != nil && e.rejectUses([]use{{path: r.key.Path, isNew: true}}) != nil {
+		e.setExpiry(e.touchRecord(r), expiryAfter(e.time, expiryDeferral))
+		return
+	}
+	e.forgetRun(r)
+}
+
+// Run returns the record of a run ID, or nil.
+func (s *FilteredView) Run(path, id string) *Run {
+	r, found := s.view.records.Get(runKey(path, id))
+	if !found || !s.Reads(path) || !s.view.Routes().Serves(path) {
+		return nil
+	}
+	return new(r.run.Run)
+}
+
+// Runs yields the runs at and below prefix that follow the given one, by path. A job's named runs
+// come first, and then its scheduled runs, oldest first.
+func (s *FilteredView) Runs(prefix, afterPath, afterID string) iter.Seq[Run] {
+	return func(yield func(Run) bool) {
+		for r := range s.view.recordsAfter(RecordRun, s.of.Readable(prefix), runKey(afterPath, afterID)) {
+			if s.view.Routes().Serves(r.key.Path) && !yield(r.run.Run) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+// take implements RateLimitService.Take.
+func (c *call) take(ctx context.Context, m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.RateLimitServiceTakeResponse, error) {
+	request, err := c.permitsFor(m)
+	if err != nil {
+		return nil, err
+	}
+	began := c.conn.clock.Now()
+	response, err := c.ask(ctx, permitsFrame(request))
+	decision := response.GetRateDecision()
+	if decision.GetQueued() && !m.GetPoll() {
+		decision, err = c.awaitPermits(ctx, request, began, time.Duration(decision.GetRetryAfterNs()))
+	}
+	if err != nil {
+		return nil, err
+	}
+	retryAfterMs := (uint64(decision.GetRetryAfterNs()) + 1e6 - 1) / 1e6
+	return &lockstepv1.RateLimitServiceTakeResponse{
+		Allowed: new(decision.GetAllowed()), Remaining: new(float64(decision.GetRemaining())),
+		RetryAfterMs: new(float64(retryAfterMs)), Queued: decision.GetQueued(),
+	}, nil
+}
+
+func permitsFrame(m *lockstepv1.TakePermits) *lockstepv1.ClientFrame {
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: m}}
+}
+
+// permitsFor validates a request and fills in the defaults.
+func (c *call) permitsFor(m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv1.TakePermits, error) {
+	id, err := c.requestID(m.GetRequestId())
+	switch {
+	case err != nil:
+		return nil, err
+	case (m.GetPoll() || m.GetWithdraw()) && m.GetRequestId() == "" && c.header.Get(headerKey) == "":
+		return nil, invalid("poll and withdraw need an ID that identifies the request: add `requestId`")
+	case m.GetWaitMs() < -1:
+		return nil, invalid("waitMs is %d: use -1 to wait without a limit", m.GetWaitMs())
+	}
+	request := &lockstepv1.TakePermits{RequestId: id, WaitNs: max(-1, int64(m.GetWaitMs())*1e6), Withdraw: m.GetWithdraw()}
+	first := []*lockstepv1.RateLimitServiceTakeRequest_Limit{
+		{Path: m.GetPath(), Key: m.GetKey(), Rate: m.GetRate(), PeriodMs: m.GetPeriodMs(), Burst: m.Burst, Cost: m.Cost},
+	}
+	for _, l := range append(first, m.GetAnd()...) {
+		if longest := uint64(engine.MaxPeriod.Milliseconds()); l.GetPeriodMs() == 0 || l.GetPeriodMs() > longest {
+			return nil, invalid("periodMs is %d: want 1 to %d", l.GetPeriodMs(), longest)
+		}
+		request.Limits = append(request.Limits, &lockstepv1.RateLimit{
+			Path: l.GetPath(), Key: []byte(l.GetKey()), Rate: l.GetRate(), PeriodNs: int64(l.GetPeriodMs()) * 1e6,
+			Burst: *cmp.Or(l.Burst, &l.Rate), Cost: *cmp.Or(l.Cost, new(uint64(1))),
+		})
+	}
+	return request, nil
+}
+
+// requestID returns the ID from the body, or else one derived from the Idempotency-Key header. Without
+// either it generates one, because the gateway's own retries need it.
+func (c *call) requestID(given string) (string, error) {
+	switch key, err := c.idempotencyKey(); {
+	case err != nil || given != "":
+		return given, err
+	case key != nil:
+		return hex.EncodeToString(key), nil
+	default:
+		return rand.Text(), nil
+	}
+}
+
+// awaitPermits polls for a queued request until it is decided. It withdraws the request if the
+// client leaves.
+func (c *call) awaitPermits(
+	ctx context.Context, first *lockstepv1.TakePermits, began time.Time, pause time.Duration,
+) (*lockstepv1.RateDecision, error) {
+	c.lasts = true
+	for c.sleep(ctx, pause) {
+		wait := first.GetWaitNs()
+		if wait > 0 {
+			wait = max(0, wait-int64(c.conn.clock.Since(began)))
+		}
+		response, err := c.ask(ctx, permitsFrame(&lockstepv1.TakePermits{Limits: first.GetLimits(), RequestId: first.GetRequestId(), WaitNs: wait}))
+		switch decision := response.GetRateDecision(); {
+		case decision.GetQueued():
+			pause = time.Duration(decision.GetRetryAfterNs())
+		case wait != 0 && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
+			pause = quotaBackoff // the principal's other requests should not cost this one its place
+		case err == nil || ctx.Err() == nil:
+			return decision, err
+		}
+	}
+	c.cleanUp(ctx, permitsFrame(&lockstepv1.TakePermits{Limits: first.GetLimits(), RequestId: first.GetRequestId(), Withdraw: true}))
+	return nil, context.Cause(ctx)
+}
+
+// reset implements RateLimitService.Reset.
+func (c *call) reset(ctx context.Context, m *lockstepv1.ResetLimiter) (*lockstepv1.RateLimitServiceResetResponse, error) {
+	id, err := c.requestID(m.GetRequestId())
+	if err != nil {
+		return nil, err
+	}
+	m.RequestId = id
+	_, err = c.ask(ctx, frameOf(m))
+	return new(lockstepv1.RateLimitServiceResetResponse), err
+}

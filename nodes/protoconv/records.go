@@ -1,0 +1,49 @@
+package protoconv
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+// The caller of Command sets the omitted fields of these commands, and normalizes run IDs.
+//
+//lockstep:copy fromTakePermits(*lockstepv1.TakePermits) *engine.TakePermits Principal=- RequestHash=-
+//lockstep:copy fromRateLimit(*lockstepv1.RateLimit) engine.RateLimit Key=HashText(Key)
+//lockstep:copy fromResetLimiter(*lockstepv1.ResetLimiter) *engine.ResetLimiter Principal=- RequestHash=- Key=-
+//lockstep:copy fromStartRun(*lockstepv1.StartRun) *engine.StartRun Principal=- StartTime=- NonceHash=HashText(Nonce)
+//lockstep:copy fromFinishRun(*lockstepv1.FinishRun) *engine.FinishRun Principal=- NonceHash=HashText(Nonce)
+//lockstep:copy fromDeleteRun(*lockstepv1.DeleteRun) *engine.DeleteRun Principal=-
+//lockstep:copy toRunStarted(*engine.RunStarted) *lockstepv1.StartRunResponse Nonce=-
+//lockstep:copy toRunFinished(*engine.RunFinished) *lockstepv1.FinishRunResponse
+//lockstep:copy Run(*engine.Run) *lockstepv1.Run
+
+func finishFromResetLimiter(c *engine.ResetLimiter, m *lockstepv1.ResetLimiter) {
+	c.Key = HashText(m.GetKey() + string(m.GetBinaryKey()))
+}
+
+// HashText returns what the log stores instead of a limiter's key or a run's nonce.
+func HashText[T string | []byte](text T) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:engine.HashTextBytes/2])
+}
+
+// RequestHash identifies a rate limit request. It covers the principal and the limits, so a reused
+// ID cannot get another request allowed without a charge. A reset has one limit without settings.
+func RequestHash(principal, id string, limits ...engine.RateLimit) [32]byte {
+	data := appendText(appendText(make([]byte, 0, 256), principal), id)
+	for _, l := range limits {
+		data = appendText(appendText(data, l.Path), l.Key)
+		for _, n := range [...]uint64{l.Rate, uint64(l.Period), l.Burst, l.Cost} {
+			data = binary.AppendUvarint(data, n)
+		}
+	}
+	return sha256.Sum256(data)
+}
+
+func appendText(dst []byte, text string) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
+}

@@ -1,0 +1,105 @@
+package serve
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/protoconv"
+	"lockstep/nodes/schedule"
+)
+
+const (
+	// startTimeFormat is RFC 3339 with milliseconds, which every language can parse.
+	startTimeFormat = "2006-01-02T15:04:05.000Z07:00"
+	// maxScheduleBytes limits a cron expression, and maxTimeBytes a time zone or a start time.
+	maxScheduleBytes = 512
+	maxTimeBytes     = 64
+)
+
+// runSelector is a request that identifies a run by ID or by schedule.
+type runSelector interface {
+	GetId() string
+	GetSchedule() string
+	GetTimeZone() string
+	GetStartTime() string
+}
+
+func checkRunSelector(m runSelector) string {
+	switch {
+	case (m.GetId() == "") == (m.GetSchedule() == ""):
+		return "specify either a run ID or a schedule"
+	case m.GetId() != "" && m.GetTimeZone() != "":
+		return "a time zone applies only to a schedule: add an offset to the run ID instead"
+	}
+	return cmp.Or(
+		checkText("run ID", m.GetId(), engine.MaxRunIDBytes), checkText("schedule", m.GetSchedule(), maxScheduleBytes),
+		checkText("time zone", m.GetTimeZone(), maxTimeBytes), checkText("start time", m.GetStartTime(), maxTimeBytes),
+	)
+}
+
+// resolveRun returns the run that a request identifies. Only its ID enters the log, so the engine
+// depends on neither the wall clock nor the time zone database.
+func (q *request) resolveRun(m runSelector) (run schedule.Run, violation string) {
+	if violation := checkRunSelector(m); violation != "" {
+		return run, violation
+	}
+	now := q.server.clocks.Wall()
+	if m.GetSchedule() == "" {
+		run, err := schedule.Normalize(m.GetId(), now)
+		return run, errorText(err)
+	}
+	start, err := time.Parse(time.RFC3339, m.GetStartTime())
+	if err != nil {
+		return run, fmt.Sprintf("the start time is %q: a schedule needs the time at which the caller started, in RFC 3339", m.GetStartTime())
+	}
+	run, err = schedule.Resolve(m.GetSchedule(), m.GetTimeZone(), start, now)
+	return run, errorText(err)
+}
+
+// normalizeStoredID normalizes the ID of a run that has started. It ignores the node's clock, which
+// must not keep an outcome from being recorded.
+func normalizeStoredID(id string) (normalized, violation string) {
+	run, err := schedule.Normalize(id, time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC))
+	return run.ID, errorText(err)
+}
+
+func checkGetRun(f *lockstepv1.ClientFrame) string { return checkRunSelector(f.GetGetRun()) }
+
+func getRun(q *request) {
+	run, violation := q.resolveRun(q.frame.GetGetRun())
+	if violation != "" {
+		q.fail(invalid("%s", violation))
+		return
+	}
+	out := &lockstepv1.GetRunResponse{Id: run.ID, Run: protoconv.Run(q.view.Run(q.path, run.ID)), Info: q.view.info}
+	if !run.Next.IsZero() {
+		out.NextTime = run.Next.UTC().Format(time.RFC3339)
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunInfo{RunInfo: out}})
+}
+
+func checkListRuns(f *lockstepv1.ClientFrame) string {
+	m := f.GetListRuns()
+	return cmp.Or(checkCursor(m.GetAfterPath()), checkText("run ID", m.GetAfterId(), engine.MaxRunIDBytes))
+}
+
+func listRuns(q *request) {
+	m, out := q.frame.GetListRuns(), &lockstepv1.ListRunsResponse{Info: q.view.info}
+	page := newPage(m.GetLimit())
+	prefix := cmp.Or(strings.TrimSuffix(q.path, "/"), "/")
+	for run := range q.view.Runs(prefix, m.GetAfterPath(), m.GetAfterId()) {
+		if m.GetExact() && run.Path != prefix {
+			break
+		}
+		if !page.reserve(1, len(run.Path)+len(run.ID)+len(run.Principal)+len(run.Host)) {
+			out.More = true
+			break
+		}
+		out.Runs = append(out.Runs, protoconv.Run(&run))
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunList{RunList: out}})
+}
