@@ -29,10 +29,24 @@ type Guarded[T any] struct {
 	end     context.CancelCauseFunc
 	running sync.WaitGroup
 
+	// loading has an element during an uncached load. next is the one that has not started yet.
+	loading chan struct{}
+	next    atomic.Pointer[sharedLoad[T]]
+
 	mu sync.Mutex
 	// term is nil while the guard neither has nor wants a lease.
 	term *term[T]
 }
+
+// sharedLoad is the result of an uncached load, for all calls that began before it.
+// Guarded.loading protects its fields until done is closed.
+type sharedLoad[T any] struct {
+	done chan struct{}
+	data T
+	err  error
+}
+
+func newSharedLoad[T any]() *sharedLoad[T] { return &sharedLoad[T]{done: make(chan struct{})} }
 
 // term is one try for a lease, and the data that was loaded under it.
 type term[T any] struct {
@@ -57,11 +71,15 @@ type term[T any] struct {
 //
 // load gets the grant of the lease, or nil if its result will not be kept. If the data is outside of Lockstep, load must raise the
 // resource's fence to the grant's floor before it reads; see package fence. Otherwise a writer that was frozen beyond its lock can change
-// the data unnoticed. load runs in the goroutine of a caller of Get, and in several at once while nothing is kept.
+// the data unnoticed.
+//
+// load runs in the goroutine of a caller of Get, and must be safe for concurrent use. Other callers
+// wait for it, so it should have a timeout, and must not wait for one of them.
 func Guard[T any](
 	c *client.Client, path string, lease Lease, load func(ctx context.Context, grant *client.GrantInfo) (T, error),
 ) *Guarded[T] {
-	g := &Guarded[T]{client: c, path: path, ttl: time.Duration(lease), load: load}
+	g := &Guarded[T]{client: c, path: path, ttl: time.Duration(lease), load: load, loading: make(chan struct{}, 1)}
+	g.next.Store(newSharedLoad[T]())
 	g.life, g.end = context.WithCancelCause(context.Background())
 	switch {
 	case g.ttl <= 0:
@@ -74,28 +92,30 @@ func Guard[T any](
 
 // Get returns the current data, which callers share and must not change. It loads without caching while a writer waits or holds the
 // lock, and while the service is down. It waits at most a second for the service.
+// Concurrent calls then share the next load, never one that began before them.
 //
 // Errors:
 //   - Any error of load, which is not cached.
 //   - [client.ErrInvalid], [client.ErrNotPermitted]: this client can never get the lease.
 //   - [client.ErrUnavailable]: ctx has ended, or the guard is closed.
 func (g *Guarded[T]) Get(ctx context.Context) (data T, err error) {
+	next := g.next.Load()
 	t, err := g.heldTerm(ctx)
 	switch {
 	case err != nil:
 		return data, err
 	case t == nil:
-		return g.load(ctx, nil)
+		return g.loadUncached(ctx, next)
 	}
 	// The lease was held at an instant of this call. Its data was read either before that, and had not changed, or during this call.
 	if kept := t.data.Load(); kept != nil {
 		return *kept, nil
 	}
-	return g.fill(ctx, t)
+	return g.fill(ctx, t, next)
 }
 
 // fill loads the data of a term, unless another caller does so first.
-func (g *Guarded[T]) fill(ctx context.Context, t *term[T]) (data T, err error) {
+func (g *Guarded[T]) fill(ctx context.Context, t *term[T], next *sharedLoad[T]) (data T, err error) {
 	select {
 	case t.loading <- struct{}{}:
 		defer func() { <-t.loading }()
@@ -105,14 +125,40 @@ func (g *Guarded[T]) fill(ctx context.Context, t *term[T]) (data T, err error) {
 	if kept := t.data.Load(); kept != nil {
 		return *kept, nil
 	}
+	if !t.lease.Held() {
+		return g.loadUncached(ctx, next)
+	}
 	data, err = g.load(ctx, &t.lease.Grants()[0])
 	switch {
 	case err == nil:
 		t.data.Store(&data)
 	case !t.lease.Held(): // a writer may have come in between, so that the fence has rejected this grant
-		return g.load(ctx, nil)
+		return g.loadUncached(ctx, next)
 	}
 	return data, err
+}
+
+// loadUncached returns the result of l. The first caller whose turn comes runs it. If that caller
+// is canceled or panics, the next one takes over.
+func (g *Guarded[T]) loadUncached(ctx context.Context, l *sharedLoad[T]) (data T, err error) {
+	select {
+	case g.loading <- struct{}{}:
+		defer func() { <-g.loading }()
+	case <-l.done:
+	case <-ctx.Done():
+		return data, unanswered(ctx, opRead, g.path)
+	}
+	select {
+	case <-l.done:
+		return l.data, l.err
+	default:
+	}
+	g.next.CompareAndSwap(l, newSharedLoad[T]())
+	l.data, l.err = g.load(ctx, nil)
+	if l.err == nil || ctx.Err() == nil {
+		close(l.done)
+	}
+	return l.data, l.err
 }
 
 // Close drops the data and releases the lease, for which it waits about a second at most. It always returns nil.

@@ -101,6 +101,40 @@ func TestGuardThatIsCutOffCostsOneLease(t *testing.T) {
 	})
 }
 
+func TestGuardSharesTheNextLoadDuringAWrite(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		require.NoError(t, errOf(b.writer.Acquire(t.Context(), "/row")))
+		var loads atomic.Int64
+		g := cache.Guard(b.reader, "/row", cache.Lease(time.Minute), func(ctx context.Context, _ *client.GrantInfo) (int64, error) {
+			number := loads.Add(1)
+			clock.Sleep(10 * time.Second)
+			return number, ctx.Err()
+		})
+		defer g.Close()
+		var readers sync.WaitGroup
+		read := func(callers int, wantLoad int64) {
+			for range callers {
+				readers.Go(func() {
+					got, err := g.Get(t.Context())
+					assert.NoError(t, err)
+					assert.Equal(t, wantLoad, got)
+				})
+			}
+			clock.Sleep(2 * time.Second)
+		}
+		read(1, 1)
+		// This caller runs the second load, and times out during it. The others must not get its error.
+		impatient, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+		defer cancel()
+		readers.Go(func() { assert.ErrorIs(t, errOf(g.Get(impatient)), context.DeadlineExceeded) })
+		clock.Sleep(2 * time.Second)
+		read(100, 3)
+		readers.Wait()
+		read(1, 4)
+		readers.Wait()
+	})
+}
+
 func TestGuardKeepsNoError(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		r := b.guard("/row", time.Minute)
