@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,6 +93,27 @@ func (internalAPI) EndOnJeopardy(g *Grant) {
 	defer g.session.mu.Unlock()
 	g.held.endsOnJeopardy = true
 	g.held.contextLocked(g.session.cluster.now())
+}
+
+// SurviveJeopardy lets a grant of the default session recover from jeopardy. The caller must release
+// it after a loss.
+func (internalAPI) SurviveJeopardy(g *Grant) {
+	g.session.mu.Lock()
+	defer g.session.mu.Unlock()
+	g.held.endsOnJeopardy = false
+}
+
+// LossOf returns why a grant was lost or released, or nil if it is valid or in jeopardy.
+func (internalAPI) LossOf(g *Grant) error {
+	if g.over() {
+		return cmp.Or[error](g.loss(), errReleased)
+	}
+	return g.loss()
+}
+
+// FailIfMoving makes Lock.Acquire return ReasonMoving instead of waiting for the move.
+func (internalAPI) FailIfMoving() LockOption {
+	return func(o *lockOptions) { o.failIfMoving = true }
 }
 
 func (b internalAPI) ClearValue(ctx context.Context, path string) (err error) {

@@ -80,6 +80,8 @@ type lockOptions struct {
 	reentrant           bool
 	// scoped is set by Do.
 	scoped bool
+	// failIfMoving is as in routed.
+	failIfMoving bool
 	// request is set while the options of one request are applied.
 	request bool
 	// wrong says what is wrong with the options. It is empty if nothing is.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/api/routes"
@@ -38,6 +39,7 @@ func TestRouting_RecipesFollowMoves(t *testing.T) {
 		inBackground(ctx, func(ctx context.Context) error {
 			return election.Run(ctx, c, "/orders/leader", func(ctx context.Context) error { <-ctx.Done(); return nil })
 		})
+		require.NoError(t, errOf(members.Join(ctx, c, "/orders/group", "m", []byte("v"))))
 		meet := func(ctx context.Context) error {
 			in, err := barrier.NewDouble("/orders/meeting", 2).Enter(ctx, c, nil)
 			if err != nil {
@@ -64,7 +66,7 @@ func TestRouting_RecipesFollowMoves(t *testing.T) {
 			ran, err := once.Do(ctx, c, "/orders/job", "v1", nothing)
 			require.NoError(t, err)
 			require.Equal(t, i == 0, ran)
-			require.NoError(t, errOf(members.Join(ctx, c, "/orders/group", "m", []byte("v"))))
+			f.sleep(time.Second)
 			group, err := members.List(ctx, c, "/orders/group")
 			require.NoError(t, err)
 			require.Len(t, group, 1)
@@ -217,5 +219,27 @@ func TestRouting_GroupNeedsOneCluster(t *testing.T) {
 		member, _ := f.spread()
 		_, err := members.Join(t.Context(), f.open("a"), "/orders", strings.TrimPrefix(member, "/orders/"), []byte("v"))
 		require.ErrorIs(t, err, client.ReasonCrossShard)
+	})
+}
+
+func TestRouting_MembersDuringADrain(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, ctx := f.open("a"), t.Context()
+		me, err := members.Join(ctx, c, "/orders/group", "a", []byte("v"))
+		require.NoError(t, err)
+		freeze, err := c.Acquire(ctx, "/orders/group/.gate")
+		require.NoError(t, err)
+		f.drain(time.Minute)
+		left := inBackground(ctx, me.Leave)
+
+		_, err = members.Join(ctx, c, "/orders/group", "unused", []byte("v"))
+		require.ErrorIs(t, err, client.ReasonMoving)
+		assert.NotErrorIs(t, err, members.ErrNameInUse)
+
+		require.Empty(t, left, "the group is frozen")
+		require.NoError(t, freeze.Release(ctx))
+		f.sleep(10 * time.Second)
+		require.Len(t, left, 1, "Leave is waiting for the move")
+		require.NoError(t, <-left)
 	})
 }

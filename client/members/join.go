@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 const (
@@ -17,14 +20,78 @@ const (
 	nameWait = 20 * time.Second
 )
 
-// ErrNameInUse is returned by Join if another process keeps the name.
+// ErrNameInUse means that another process has the member's name. Join returns it, and it can be
+// the cause of [Membership.Context].
 var ErrNameInUse = errors.New("another process has this name")
 
-// Membership is one stay of this process in a group. It is safe for concurrent use.
+// Option configures Join.
+type Option func(*Membership)
+
+// Strict ends the membership as soon as this process cannot be sure that it holds its name, and
+// before another process can acquire it. A strict member does not survive an outage or rejoin.
+func Strict() Option { return func(m *Membership) { m.strict = true } }
+
+// WithWait limits how long Join waits in total, for the name and for a frozen group.
+func WithWait(d time.Duration) Option {
+	return func(m *Membership) {
+		m.joinBy = backend.Of(m.client).Clock().Now().Add(d)
+		m.lockOptions = append(m.lockOptions, client.WithWait(d))
+	}
+}
+
+// WithLockOptions applies options to the member's lock.
+func WithLockOptions(opts ...client.LockOption) Option {
+	return func(m *Membership) { m.lockOptions = append(m.lockOptions, opts...) }
+}
+
+// OnStatus calls fn with an error when the member is disconnected, loses its grant or fails to
+// rejoin, and with nil when it is listed again. Calls are sequential, and fn must not block.
+// It is never called for a strict member.
+func OnStatus(fn func(error)) Option { return func(m *Membership) { m.onStatus = fn } }
+
+// Membership is this process's place in a group. It is safe for concurrent use.
 type Membership struct {
-	client *client.Client
-	grant  *client.Grant
-	valid  context.Context
+	client      *client.Client
+	path        string
+	data        []byte
+	strict      bool
+	joinBy      time.Time
+	lockOptions []client.LockOption
+	onStatus    func(error)
+
+	grant atomic.Pointer[client.Grant]
+	// writing has an element while a rejoin may replace the grant or publish the data.
+	writing               chan struct{}
+	withdrawal, departure task
+
+	// valid is the result of Context.
+	valid context.Context
+	// life ends when the member releases its name or loses it for good.
+	life context.Context
+	end  context.CancelCauseFunc
+	// advertising ends when the member must no longer rejoin.
+	advertising     context.Context
+	stopAdvertising context.CancelFunc
+	// gated ends when Leave no longer has to wait for a frozen group.
+	gated    context.Context
+	skipGate context.CancelFunc
+}
+
+func newMembership(c *client.Client, path string, data []byte, opts []Option) (*Membership, error) {
+	if len(data) == 0 {
+		return nil, &client.Error{Op: "join", Path: path, Err: client.ErrInvalid, Detail: "the member's data must not be empty"}
+	}
+	m := &Membership{
+		client: c, path: path, data: slices.Clone(data), lockOptions: []client.LockOption{client.WithWait(nameWait)},
+		onStatus: func(error) {}, writing: make(chan struct{}, 1),
+	}
+	m.life, m.end = context.WithCancelCause(context.Background())
+	m.advertising, m.stopAdvertising = context.WithCancel(m.life)
+	m.gated, m.skipGate = context.WithCancel(m.life)
+	for _, set := range opts {
+		set(m)
+	}
+	return m, nil
 }
 
 // Path returns the lock of a member. It returns client.ErrInvalid if the name is empty, has a slash, or begins with a dot.
@@ -39,90 +106,133 @@ func Path(group, name string) (string, error) {
 
 func isName(name string) bool { return name != "" && name[0] != '.' && !strings.Contains(name, "/") }
 
-// Join adds this process to the group at a path. Others see data, such as an address, which has 1 to client.MaxValue bytes.
+// Join adds this process to the group at a path. Others see data, such as an address, which has 1
+// to client.MaxValue bytes. The member survives outages, and rejoins if its session has expired.
+// Two processes can therefore use one name while the older one is disconnected; see [Strict].
 //
-// After a restart, the name may still belong to the old session. Join waits 20 seconds for it; client.WithWait changes that. The
-// options apply to the member's lock. Join also waits while the group is frozen, until ctx ends. Afterwards ctx has no effect.
+// After a restart, the name may still belong to the old session. By default, Join waits 20 seconds
+// for it, and until ctx ends for a frozen group. Once Join has returned, ctx has no effect.
 //
 // It returns ErrNameInUse, or an error of Path, client.Client.Acquire or client.Grant.SetValue.
-func Join(ctx context.Context, c *client.Client, group, name string, data []byte, opts ...client.LockOption) (*Membership, error) {
-	at, err := Path(group, name)
+func Join(ctx context.Context, c *client.Client, group, name string, data []byte, opts ...Option) (*Membership, error) {
+	path, err := Path(group, name)
 	if err != nil {
 		return nil, err
 	}
-	grant, err := c.Acquire(ctx, at, append([]client.LockOption{client.WithWait(nameWait)}, opts...)...)
-	if ctx.Err() == nil && (errors.Is(err, client.ErrTimeout) || errors.Is(err, client.ErrHeld)) {
+	m, err := newMembership(c, path, data, opts)
+	if err != nil {
+		return nil, err
+	}
+	err = m.acquire(ctx)
+	if errors.Is(err, client.ErrTimeout) && !errors.Is(err, client.ReasonMoving) && ctx.Err() == nil {
+		err = m.acquire(ctx, client.WithWait(0)) // a timeout does not identify the holder
+	}
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Holder != nil && e.Holder.Path == path {
 		return nil, fmt.Errorf("joining %s as %s: %w: give each process its own: %w", group, name, ErrNameInUse, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	m, err := Enter(ctx, c, grant, data)
-	if err != nil {
-		_ = grant.Release(context.WithoutCancel(ctx)) // the grant ends with its session at the latest
+	if err := m.start(ctx); err != nil {
+		_ = m.Grant().Release(ctx) // continues in the background if ctx has ended
 		return nil, err
 	}
 	return m, nil
 }
 
-// Enter is the second half of Join, for a caller that holds the lock at Path exclusively. The caller must release that grant after
-// an error, and when the membership's context ends. client.WithWait limits the wait for a frozen group.
-func Enter(ctx context.Context, c *client.Client, grant *client.Grant, data []byte, opts ...client.LockOption) (*Membership, error) {
-	if len(data) == 0 {
-		return nil, &client.Error{Op: "join", Path: grant.Path(), Err: client.ErrInvalid, Detail: "the data of a member must not be empty"}
+// Enter is a [Strict] Join for a caller that already holds the lock at Path exclusively. The caller
+// must release that grant after an error.
+func Enter(ctx context.Context, c *client.Client, grant *client.Grant, data []byte, opts ...Option) (*Membership, error) {
+	m, err := newMembership(c, grant.Path(), data, append(slices.Clip(opts), Strict()))
+	if err != nil {
+		return nil, err
 	}
-	m := &Membership{client: c, grant: grant}
-	err := m.passGate(ctx, func() error {
-		_, err := grant.SetValue(ctx, data, client.UntilReleased())
+	m.grant.Store(grant)
+	if err := m.start(ctx); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+func (m *Membership) start(ctx context.Context) error {
+	if err := m.publish(ctx, m.joinBy); err != nil {
 		return err
-	}, opts...)
-	if err != nil {
-		return nil, err
 	}
-	m.valid = grant.Context()
-	return m, nil
+	if m.strict {
+		m.valid = m.Grant().Context()
+	} else {
+		m.valid = m.life
+		go m.maintain()
+	}
+	return nil
 }
 
-// Context returns a context that ends when this process can no longer be sure that it is a member, before others see it go. Stop the
-// work then, and join again. After a pause of the process it may end late: see client.Grant.Context.
+// Context returns a context that ends with the membership: after Leave or client.Client.Close, when
+// the name is revoked ([client.ErrLost]), or when another process has taken it ([ErrNameInUse]).
+// For a [Strict] member it is the grant's context. Stop the work when it ends, and call Leave.
 func (m *Membership) Context() context.Context { return m.valid }
 
-// Grant returns the grant of the member's lock, with its token, floor and validity.
-func (m *Membership) Grant() *client.Grant { return m.grant }
+// Grant returns the latest grant of the member's lock. Each rejoin replaces it.
+func (m *Membership) Grant() *client.Grant { return m.grant.Load() }
 
-// Leave waits until the group is not frozen, and leaves it. If ctx ends first, the process stays a member. Leave does nothing if the
-// membership is over. It returns the errors of client.Lock.Acquire and client.Grant.Release.
-func (m *Membership) Leave(ctx context.Context) error {
-	select {
-	case <-m.valid.Done():
-		return nil
-	default:
-		return m.passGate(ctx, func() error { return m.grant.Release(ctx) })
+// acquire acquires the member's name.
+func (m *Membership) acquire(ctx context.Context, opts ...client.LockOption) error {
+	grant, err := m.client.Acquire(ctx, m.path, slices.Concat(m.lockOptions, opts)...)
+	if err != nil {
+		return err
 	}
+	if !m.strict {
+		backend.Of(m.client).SurviveJeopardy(grant)
+	}
+	m.grant.Store(grant)
+	return nil
 }
 
-// passGate makes a change while the group is not frozen. The gate and the member's lock have one session, so a process that has lost
-// the gate can no longer make the change.
-func (m *Membership) passGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
-	gate := m.grant.Session().Lock(lockpath.Parent(m.grant.Path())+"/"+gateName, client.WithMode(client.ModeShared))
+// publish lists the member once the group is not frozen. A zero deadline means no limit.
+func (m *Membership) publish(ctx context.Context, deadline time.Time) error {
+	clock, grant := backend.Of(m.client).Clock(), m.Grant()
+	write := func() error {
+		_, err := grant.SetValue(ctx, m.data, client.UntilReleased())
+		return err
+	}
 	for tries := 0; ; tries++ {
-		err := gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
-		if errors.Is(err, client.ReasonMoved) {
-			return m.gateMoved(gate.Path())
+		var wait []client.LockOption
+		if !deadline.IsZero() {
+			wait = append(wait, client.WithWait(max(clock.Until(deadline), time.Millisecond)))
 		}
-		if !errors.Is(err, client.ReasonDeadlock) || !m.client.Backoff(ctx, tries) {
+		err := m.underGate(ctx, write, wait...)
+		if errors.Is(err, client.ReasonMoved) {
+			return m.gateMoved()
+		}
+		blocked := errors.Is(err, client.ReasonDeadlock) || errors.Is(err, client.ReasonMoving)
+		expired := !deadline.IsZero() && clock.Until(deadline) <= 0
+		if !blocked || expired || !m.client.Backoff(ctx, tries) {
 			return err
 		}
 	}
 }
 
-// gateMoved returns the error for a gate that another cluster owns. A held lock never moves, so it is apart, or the member is out.
-func (m *Membership) gateMoved(gate string) error {
-	if !m.grant.Held() {
-		return &client.Error{Op: "pass", Path: gate, Err: client.ErrLost, Detail: "the group has moved to another cluster: join again"}
+func (m *Membership) gate() string { return lockpath.Parent(m.path) + "/" + gateName }
+
+// underGate makes a change while the group is not frozen, and fails at once during a move. The gate
+// and the name share a session, so a process that has lost the gate can no longer make the change.
+func (m *Membership) underGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
+	gate := m.Grant().Session().Lock(m.gate(), client.WithMode(client.ModeShared), backend.Of(m.client).FailIfMoving())
+	return gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
+}
+
+// gateMoved returns the error for a gate that another cluster owns. A held lock never moves, so
+// either the name is lost, or the group spans clusters.
+func (m *Membership) gateMoved() error {
+	if !m.Grant().Held() {
+		return m.groupMoved()
 	}
 	return &client.Error{
-		Op: "pass", Path: gate, Err: client.ErrInvalid, Reason: client.ReasonCrossShard,
+		Op: "join", Path: m.path, Err: client.ErrInvalid, Reason: client.ReasonCrossShard,
 		Detail: "the group is a spread namespace, but its members need one cluster: use a path below it as the group",
 	}
+}
+
+func (m *Membership) groupMoved() error {
+	return &client.Error{Op: "hold", Path: m.path, Err: client.ErrLost, Reason: client.ReasonMoved}
 }

@@ -37,7 +37,7 @@ func TestANameHasOneProcessAtEachStep(t *testing.T) {
 	clienttest.EachStep(t, func(t *testing.T, r *clienttest.Trial) {
 		var old atomic.Pointer[members.Membership]
 		r.Run(func(ctx context.Context) {
-			me, err := members.Join(ctx, r.Holder, group, "a", []byte("old"))
+			me, err := members.Join(ctx, r.Holder, group, "a", []byte("old"), members.Strict())
 			if err == nil {
 				old.Store(me)
 				r.Work()
@@ -131,11 +131,11 @@ func TestViewsGoOnAfterLostHistory(t *testing.T) {
 	})
 }
 
-func TestAMemberThatHasStoppedDoesNotStayListed(t *testing.T) {
+func TestAStrictMemberThatHasStoppedDoesNotStayListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clienttest.Start(t, nodestest.Config{})
 		c, host := cluster.Connect(t)
-		me, err := members.Join(t.Context(), c, group, "a", []byte("x"))
+		me, err := members.Join(t.Context(), c, group, "a", []byte("x"), members.Strict())
 		require.NoError(t, err)
 		cluster.Net().Pause(host)
 		<-me.Context().Done()

@@ -101,7 +101,8 @@ func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, 
 }
 
 // Freeze calls fn with the members of a group, while nobody joins or leaves it, for example to divide work anew. Members may still
-// die. Calls exclude each other, and the grant fences what fn writes. Context, options and errors are those of client.Client.Do.
+// die or withdraw. Calls exclude each other, and the grant fences what fn writes.
+// Context, options and errors are those of client.Client.Do.
 func Freeze(
 	ctx context.Context, c *client.Client, group string, fn func(context.Context, *client.Grant, []Member) error, opts ...client.LockOption,
 ) error {

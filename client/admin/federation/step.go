@@ -11,6 +11,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/internal/backend"
 )
 
 const (
@@ -196,7 +197,7 @@ func (m *move) revoke(ctx context.Context) error {
 			if err := m.keepDrain(ctx); err != nil {
 				return err
 			}
-			_, err := m.source.admin.Revoke(ctx, l.Path, g.Token, admin.RevokeReason("the lock is moving to cluster "+m.To))
+			_, err := m.source.admin.Revoke(ctx, l.Path, g.Token, admin.RevokeReason(backend.MoveRevokeReason+m.To))
 			if err != nil && !errors.Is(err, client.ErrLost) {
 				return m.source.wrap(err)
 			}

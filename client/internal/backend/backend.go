@@ -2,6 +2,10 @@ package backend
 
 import lockstepv1 "lockstep/api/lockstep/v1"
 
+// MoveRevokeReason starts the reason of each revocation by a range move. Group members recognize it
+// and rejoin, so the text must stay the same across versions.
+const MoveRevokeReason = "the lock is moving to cluster "
+
 // Handle holds the internal API of the struct that embeds it.
 type Handle[API any] struct{ api API }
 

@@ -1,0 +1,112 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"lockstep/client"
+)
+
+// Withdraw removes the member from all views but keeps its name, so that the process can finish its
+// requests before it calls Leave. It does not wait for a frozen group. The member never rejoins.
+//
+// If ctx ends first, Withdraw returns [client.ErrOutcomeUnknown] and continues in the background.
+// Pass a deadline, because it retries throughout an outage.
+func (m *Membership) Withdraw(ctx context.Context) error {
+	m.stopAdvertising()
+	m.skipGate()
+	return m.withdrawal.await(ctx, "withdraw", m.path, m.withdraw)
+}
+
+func (m *Membership) withdraw() error {
+	grant := m.finalGrant()
+	for tries := 0; ; tries++ {
+		// Grant.SetValue would reject a grant that is lost locally, but still listed.
+		_, err := grant.Session().SetValue(m.life, m.path, nil, client.ForToken(grant.Token()))
+		if isGone(err) || m.life.Err() != nil { // an ended membership releases its grant
+			return nil
+		}
+		if !client.Retryable(err) {
+			return err
+		}
+		m.client.Backoff(m.life, tries)
+	}
+}
+
+// Leave ends the membership and releases the name. It first waits until the group is not frozen,
+// unless the member has withdrawn or is disconnected.
+//
+// If ctx or the request timeout ends first, Leave returns [client.ErrOutcomeUnknown] and continues
+// in the background.
+func (m *Membership) Leave(ctx context.Context) error {
+	m.stopAdvertising()
+	return m.departure.await(ctx, "leave", m.path, m.leave)
+}
+
+func (m *Membership) leave() error {
+	grant := m.finalGrant()
+	release := sync.OnceValue(func() error {
+		m.end(&client.Error{Op: "leave", Path: m.path, Err: client.ErrLost, Reason: client.ReasonReleased})
+		return grant.Release(context.Background())
+	})
+	defer context.AfterFunc(grant.Context(), m.skipGate)()
+	for tries := 0; m.gated.Err() == nil && grant.Held(); tries++ {
+		err := m.underGate(m.gated, release)
+		blocked := client.Retryable(err) || errors.Is(err, client.ReasonDeadlock)
+		if errors.Is(err, client.ReasonMoving) {
+			// The move is waiting for this member, and rejects the gate. No new freeze can begin either.
+			blocked = m.isFrozen(m.gated)
+		}
+		if !blocked || !m.client.Backoff(m.gated, tries) {
+			break
+		}
+	}
+	if err := release(); !isGone(err) {
+		return err
+	}
+	return nil
+}
+
+// isFrozen reports whether a freeze is running or queued. If in doubt, it returns true.
+func (m *Membership) isFrozen(ctx context.Context) bool {
+	gate, _, err := m.client.GetLock(ctx, m.gate())
+	exclusive := func(g client.GrantInfo) bool { return g.Mode == client.ModeExclusive }
+	return err != nil || gate.Waiters > 0 || slices.ContainsFunc(gate.Holders, exclusive)
+}
+
+// finalGrant waits for a canceled rejoin to return. The caller has called stopAdvertising.
+func (m *Membership) finalGrant() *client.Grant {
+	m.writing <- struct{}{}
+	defer func() { <-m.writing }()
+	return m.Grant()
+}
+
+// isGone reports whether a request failed because the member's grant had already ended.
+func isGone(err error) bool {
+	return errors.Is(err, client.ErrLost) || errors.Is(err, client.ErrSessionExpired) || errors.Is(err, client.ReasonMoved)
+}
+
+// task is work that runs once, and continues after its callers have stopped waiting.
+type task struct {
+	start sync.Once
+	done  chan struct{}
+	err   error
+}
+
+func (t *task) await(ctx context.Context, op, path string, work func() error) error {
+	t.start.Do(func() {
+		t.done = make(chan struct{})
+		go func() {
+			defer close(t.done)
+			t.err = work()
+		}()
+	})
+	select {
+	case <-t.done:
+		return t.err
+	case <-ctx.Done():
+		return &client.Error{Op: op, Path: path, Err: client.ErrOutcomeUnknown, Detail: "continuing in the background", Cause: ctx.Err()}
+	}
+}

@@ -1,0 +1,146 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/internal/backend"
+)
+
+const (
+	// jeopardyPoll is how often a member checks whether its grant has recovered.
+	jeopardyPoll = 250 * time.Millisecond
+	// reclaimWait is how long a member waits for its name before it checks again who has it.
+	reclaimWait = 5 * time.Second
+)
+
+// maintain replaces each lost grant until the membership ends.
+func (m *Membership) maintain() {
+	for {
+		grant := m.Grant()
+		loss := m.awaitLoss(grant)
+		if m.life.Err() != nil {
+			return
+		}
+		final := errors.Is(loss, client.ReasonClosed) || m.wasRevoked(grant, loss)
+		if final {
+			m.end(loss)
+		}
+		releaseInBackground(grant)
+		if final || m.advertising.Err() != nil {
+			return
+		}
+		m.onStatus(loss)
+		if !m.rejoin() {
+			return
+		}
+	}
+}
+
+// awaitLoss returns why the grant is permanently lost. It waits out jeopardy, because a session
+// survives a cluster outage of any length, and its member then never disappears from the group.
+func (m *Membership) awaitLoss(grant *client.Grant) error {
+	api := backend.Of(m.client)
+	for {
+		valid := grant.Context()
+		<-valid.Done() // Leave and Client.Close also end it
+		if loss := api.LossOf(grant); loss != nil || m.life.Err() != nil {
+			return loss
+		}
+		m.onStatus(context.Cause(valid))
+		for !grant.Held() {
+			// A cluster that stays unreachable cannot report the expiration that let the group move.
+			if owner, err := m.client.For(m.life, m.path); err == nil && owner != grant.Session().Cluster() {
+				return m.groupMoved()
+			}
+			select {
+			case <-api.Clock().After(jeopardyPoll):
+			case <-m.life.Done():
+				return nil
+			}
+			if loss := api.LossOf(grant); loss != nil {
+				return loss
+			}
+		}
+		if m.advertising.Err() == nil {
+			m.onStatus(nil)
+		}
+	}
+}
+
+// wasRevoked distinguishes a deliberate removal from a session expiration or a range move.
+func (m *Membership) wasRevoked(grant *client.Grant, loss error) bool {
+	if by := grant.Revoker(); by != nil {
+		return !strings.HasPrefix(by.Reason, backend.MoveRevokeReason)
+	}
+	if errors.Is(loss, client.ReasonMoved) {
+		return false
+	}
+	// A client that was disconnected has missed the reason. A request in the grant's session
+	// reveals both a move and an expiration.
+	err := m.underGate(m.life, func() error { return nil }, client.WithWait(0))
+	if errors.Is(err, client.ReasonMoving) || errors.Is(err, client.ReasonMoved) {
+		return false
+	}
+	sessionAlive := err == nil || errors.Is(err, client.ErrHeld)
+	return sessionAlive || errors.Is(loss, client.ReasonRevoked)
+}
+
+// rejoin acquires the name again and publishes the data. It reports whether there is a new grant.
+// It also retries errors that need an operator, so that an ACL mistake cannot stop a whole fleet.
+func (m *Membership) rejoin() bool {
+	m.writing <- struct{}{}
+	defer func() { <-m.writing }()
+	ctx := m.advertising
+	for tries := 0; ctx.Err() == nil; tries++ {
+		switch err := m.reclaim(ctx); {
+		case err == nil:
+			m.republish(ctx)
+			return true
+		case errors.Is(err, ErrNameInUse), errors.Is(err, client.ReasonClosed):
+			m.end(err)
+		case ctx.Err() == nil:
+			m.onStatus(err)
+			m.client.Backoff(ctx, tries)
+		}
+	}
+	return false
+}
+
+// reclaim makes one attempt to acquire the name. Only data published under a newer token proves
+// that another process has taken it: this member's old grant may still exist, and a restore can
+// bring back an even older one.
+func (m *Membership) reclaim(ctx context.Context) error {
+	value, err := m.client.Value(ctx, m.path)
+	if err != nil {
+		return err
+	}
+	if value.Grant > m.Grant().Token() {
+		return fmt.Errorf("rejoining as %s: %w", m.path, ErrNameInUse)
+	}
+	return m.acquire(ctx, client.WithWait(reclaimWait))
+}
+
+// republish retries until the data is published, the grant is lost, or ctx ends.
+func (m *Membership) republish(ctx context.Context) {
+	for tries := 0; backend.Of(m.client).LossOf(m.Grant()) == nil; tries++ {
+		err := m.publish(ctx, time.Time{} /* no deadline */)
+		if ctx.Err() != nil {
+			return
+		}
+		m.onStatus(err)
+		if err == nil || !m.client.Backoff(ctx, tries) {
+			return
+		}
+	}
+}
+
+func releaseInBackground(grant *client.Grant) {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = grant.Release(ctx) // the client retries until the session ends
+}

@@ -1,0 +1,166 @@
+package members_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/clienttest"
+	"lockstep/client/internal/backend"
+	"lockstep/client/members"
+	"lockstep/nodes/nodestest"
+)
+
+// fixture is a group with the member a=old, and a second client.
+type fixture struct {
+	*clienttest.Cluster
+	t          *testing.T
+	own, other *client.Client
+	host       string
+	me         *members.Membership
+}
+
+func withMember(t *testing.T, name string, test func(*testing.T, *fixture)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fixture{Cluster: clienttest.Start(t, nodestest.Config{}), t: t}
+			f.own, f.host = f.Connect(t)
+			f.other, _ = f.Connect(t)
+			var err error
+			f.me, err = members.Join(t.Context(), f.own, group, "a", []byte("old"))
+			require.NoError(t, err)
+			test(t, f)
+		})
+	})
+}
+
+// disconnect partitions the member, and lets d pass.
+func (f *fixture) disconnect(d time.Duration) {
+	for _, node := range f.Names() {
+		f.Net().Partition(f.host, node)
+		f.Net().ResetConnections(f.host, node)
+	}
+	f.Sleep(d)
+}
+
+// expect heals the network, and then checks the group and the cause of the member's context.
+func (f *fixture) expect(listed string, cause error) {
+	f.t.Helper()
+	f.Net().HealAll()
+	f.Sleep(30 * time.Second)
+	all, err := members.List(f.t.Context(), f.other, group)
+	require.NoError(f.t, err)
+	require.Equal(f.t, listed, describe(all))
+	require.ErrorIs(f.t, context.Cause(f.me.Context()), cause)
+}
+
+func (f *fixture) joinSuccessor() error {
+	_, err := members.Join(f.t.Context(), f.other, group, "a", []byte("new"))
+	return err
+}
+
+func TestMemberSurvives(t *testing.T) {
+	withMember(t, "cluster outage", func(t *testing.T, f *fixture) {
+		token := f.me.Grant().Token()
+		for _, node := range f.Names() {
+			f.Isolate(node)
+		}
+		f.Sleep(time.Minute)
+		f.expect("a=old", nil)
+		require.Equal(t, token, f.me.Grant().Token(), "the member was briefly unlisted")
+	})
+	withMember(t, "session expirations", func(_ *testing.T, f *fixture) {
+		for range 2 {
+			f.disconnect(time.Minute)
+			f.expect("a=old", nil)
+		}
+	})
+	withMember(t, "restore of an older grant", func(t *testing.T, f *fixture) {
+		backup := f.Backup()
+		f.disconnect(time.Minute)
+		f.expect("a=old", nil)
+		f.Restore(backup)
+		f.Sleep(10 * time.Minute)
+		f.expect("a=old", nil)
+		require.True(t, f.me.Grant().Held())
+	})
+	for _, path := range []string{group, group + "/.gate"} {
+		withMember(t, "lock on "+path, func(t *testing.T, f *fixture) {
+			f.disconnect(time.Minute)
+			grant, err := f.other.Acquire(t.Context(), path)
+			require.NoError(t, err)
+			f.expect("", nil)
+			require.NoError(t, grant.Release(t.Context()))
+			f.expect("a=old", nil)
+		})
+	}
+	withMember(t, "revocation by a canceled move", func(t *testing.T, f *fixture) {
+		_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token(), admin.RevokeReason(backend.MoveRevokeReason+"b"))
+		require.NoError(t, err)
+		f.expect("a=old", nil)
+	})
+}
+
+func TestMemberStops(t *testing.T) {
+	withMember(t, "name taken", func(t *testing.T, f *fixture) {
+		f.disconnect(time.Minute)
+		require.NoError(t, f.joinSuccessor())
+		f.expect("a=new", members.ErrNameInUse)
+		require.NoError(t, f.me.Withdraw(t.Context()))
+		require.NoError(t, f.me.Leave(t.Context()))
+		f.expect("a=new", members.ErrNameInUse)
+	})
+	for state, prepare := range map[string]func(*fixture){
+		"connected": func(*fixture) {}, "disconnected": func(f *fixture) { f.disconnect(time.Second) },
+	} {
+		withMember(t, "revoked while "+state, func(t *testing.T, f *fixture) {
+			prepare(f)
+			_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token())
+			require.NoError(t, err)
+			f.expect("", client.ReasonRevoked)
+		})
+		withMember(t, "broken while "+state, func(t *testing.T, f *fixture) {
+			prepare(f)
+			require.NoError(t, admin.New(f.other).Break(t.Context(), group+"/a", f.me.Grant().Token()))
+			f.expect("", client.ErrLost)
+		})
+	}
+	withMember(t, "client closed in an outage", func(t *testing.T, f *fixture) {
+		f.disconnect(time.Minute)
+		require.NoError(t, f.own.Close())
+		f.expect("", client.ReasonClosed)
+	})
+	withMember(t, "left in an outage", func(t *testing.T, f *fixture) {
+		f.disconnect(time.Minute)
+		require.ErrorIs(t, f.me.Leave(t.Context()), client.ErrOutcomeUnknown)
+		f.expect("", client.ReasonReleased)
+	})
+}
+
+func TestWithdraw(t *testing.T) {
+	withMember(t, "keeps the name and ignores a freeze", func(t *testing.T, f *fixture) {
+		freeze, err := f.other.Acquire(t.Context(), group+"/.gate")
+		require.NoError(t, err)
+		require.NoError(t, f.me.Withdraw(t.Context()))
+		f.expect("", nil)
+		require.ErrorIs(t, f.joinSuccessor(), members.ErrNameInUse)
+		require.NoError(t, f.me.Leave(t.Context()))
+		require.NoError(t, freeze.Release(t.Context()))
+		require.NoError(t, f.joinSuccessor())
+	})
+	for _, outage := range []time.Duration{time.Second, time.Minute} {
+		withMember(t, "outlasts an outage of "+outage.String(), func(t *testing.T, f *fixture) {
+			f.disconnect(outage)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			require.ErrorIs(t, f.me.Withdraw(ctx), client.ErrOutcomeUnknown)
+			f.expect("", nil)
+		})
+	}
+}
