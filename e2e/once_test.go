@@ -112,7 +112,7 @@ func TestOnceAndJoinOutliveTheirHosts(t *testing.T) {
 	work := []string{"--ttl", "5s", "--", "sh", "-c", "echo working; exec sleep 600"}
 	hosts := map[string][]*harness.Process{}
 	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "frozen": syscall.SIGSTOP, "ended": syscall.SIGTERM} {
-		for _, args := range [][]string{{"lock", "/" + name, "--once", "1"}, {"join", "/workers", name}} {
+		for _, args := range [][]string{{"lock", "/" + name, "--once", "1"}, {"join", "/workers", name, "--strict"}} {
 			p := c.CLI(t, append(args, work...)...)
 			p.Line(t, "working")
 			p.Signal(t, signal)

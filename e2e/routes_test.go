@@ -114,7 +114,7 @@ func waitersFollowAMove(t *testing.T, a, _ *harness.Cluster) {
 	writer := a.CLI(t, "set", "/moving/value", "after")
 	waiters := []*harness.Process{
 		a.CLI(t, "lock", "/moving/held", "--", "true"), a.CLI(t, "elect", "/moving/leader", "--", "true"),
-		a.CLI(t, "join", "/moving/group", "me", "--", "true"),
+		a.CLI(t, "join", "/moving/group", "me", "--strict", "--", "true"),
 	}
 	for _, p := range waiters {
 		p.Line(t, "lockstep: waiting for /moving/")

@@ -32,6 +32,8 @@ type Connector struct {
 	Nearest bool
 	// Label names this process in the audit log. If it is empty, the program's version does.
 	Label string
+	// TTL, if not 0, is the TTL of the default session.
+	TTL time.Duration
 
 	// perCluster is set if the command concerns one cluster of a federation.
 	perCluster bool
@@ -86,7 +88,7 @@ func (conn *Connector) dial(ctx context.Context, connections int) (*client.Clien
 	}
 	options := []client.Option{
 		client.WithAgent(cmp.Or(conn.Label, version.Agent("lockstep"))), client.WithRequestTimeout(conn.Timeout),
-		client.WithConnections(connections),
+		client.WithConnections(connections), client.WithSessionTTL(conn.TTL),
 		client.WithBreakerTimeout(0), // --timeout says how long to try
 		client.WithDataDir(conn.Target.DataDir), client.WithTLSFiles(conn.Target.CA, conn.Target.Cert, conn.Target.Key),
 		client.WithConfigFile(conn.Target.ConfigFile), client.WithCluster(conn.Target.Cluster),

@@ -146,7 +146,7 @@ func TestStoppedCommandCanBeEnded(t *testing.T) {
 	p, out := shell(t, long, "trap 'exit 4' TERM; echo $$; kill -STOP $$; while :; do sleep 0.05; done")
 	pid := child(t, out)
 	require.Eventually(t, func() bool { return state(pid) == "T" }, 10*time.Second, time.Millisecond)
-	p.Relay(syscall.SIGTERM)
+	p.Relay(syscall.SIGTERM, time.Now())
 	assert.Equal(t, 4, end(t, p).Code())
 }
 
@@ -168,15 +168,23 @@ func TestSignalReachesTheCommandOnce(t *testing.T) {
 		send func(p *Process)
 		want int
 	}{
-		"only to lockstep": {func(p *Process) { p.Relay(syscall.SIGUSR2) }, 1},
+		"only to lockstep": {func(p *Process) { p.Relay(syscall.SIGUSR2, time.Now()) }, 1},
 		"to everybody": {func(p *Process) {
 			for _, pid := range []int{p.command.first, p.guard} {
 				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))
 			}
-			p.Relay(syscall.SIGUSR2)
+			p.Relay(syscall.SIGUSR2, time.Now())
+		}, 1},
+		"to everybody, relayed late": {func(p *Process) {
+			received := time.Now()
+			for _, pid := range []int{p.command.first, p.guard} {
+				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))
+			}
+			time.Sleep(4 * signalWindow)
+			p.Relay(syscall.SIGUSR2, received)
 		}, 1},
 		"to everybody, lockstep first": {func(p *Process) {
-			p.Relay(syscall.SIGUSR2)
+			p.Relay(syscall.SIGUSR2, time.Now())
 			for _, pid := range []int{p.guard, p.command.first} {
 				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))
 			}
@@ -204,7 +212,7 @@ func TestOtherProcessesMayFinish(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p, out := shellWith(t, Spec{Grace: c.grace}, long, script)
 			child(t, out)
-			p.Relay(syscall.SIGTERM)
+			p.Relay(syscall.SIGTERM, time.Now())
 			assert.Equal(t, 128+15, end(t, p).Code())
 			_, err := out.ReadString('\n')
 			assert.Equal(t, c.finishes, err == nil)
@@ -323,7 +331,7 @@ func TestCommandThatEndedInTimeIsNotOverdue(t *testing.T) {
 // The parent dies of the request to stop. Its child has a session of its own, and goes on.
 func TestProcessThatWasToldToStopIsNoDaemon(t *testing.T) {
 	testenv.Binary(t, "setsid")
-	for name, tell := range map[string]func(*Process, syscall.Signal){"by lockstep": (*Process).Signal, "by its caller": (*Process).Relay} {
+	for name, tell := range map[string]func(*Process, syscall.Signal){"by lockstep": (*Process).Signal, "by its caller": relayNow} {
 		t.Run(name, func(t *testing.T) {
 			p, out := shell(t, long, `setsid sh -c 'trap "" TERM; echo $$; exec sleep 60' & wait`)
 			survivor := child(t, out)
@@ -355,3 +363,5 @@ func TestKillDaemons(t *testing.T) {
 		})
 	}
 }
+
+func relayNow(p *Process, sig syscall.Signal) { p.Relay(sig, time.Now()) }

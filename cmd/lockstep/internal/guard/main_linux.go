@@ -268,8 +268,11 @@ func (g *supervisor) handleRequest(o request) {
 	case !o.relayed:
 		g.stopRequested = g.stopRequested || isStopSignal(o.signal) && g.command.running()
 		g.send(o.signal)
-	case time.Since(g.received[o.signal]) > 2*signalWindow:
-		g.relays[o.signal] = time.Now().Add(signalWindow)
+	default:
+		offset, _ := o.until.left()
+		if arrived := time.Now().Add(offset); arrived.Sub(g.received[o.signal]) > 2*signalWindow {
+			g.relays[o.signal] = time.Now().Add(signalWindow)
+		}
 	}
 }
 

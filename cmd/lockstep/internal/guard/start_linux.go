@@ -178,7 +178,9 @@ func (p *Process) Signal(sig syscall.Signal) {
 
 // Relay passes a signal that this process has received to the command, unless the command has received
 // it, too: a terminal and a service manager send signals to all processes.
-func (p *Process) Relay(sig syscall.Signal) { _ = request{signal: sig, relayed: true}.send(p.requests) }
+func (p *Process) Relay(sig syscall.Signal, received time.Time) {
+	_ = request{signal: sig, relayed: true, until: at(received)}.send(p.requests)
+}
 
 // Kill ends every process of the command at once, including stopped ones.
 func (p *Process) Kill() {

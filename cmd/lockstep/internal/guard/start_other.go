@@ -59,7 +59,7 @@ func (p *Process) Has(pid int, _ bool) bool { return p.command.has(pid) }
 
 // Relay passes a signal that this process has received to the command, except those of the terminal: it sends
 // SIGINT and SIGQUIT to the command, too.
-func (p *Process) Relay(sig syscall.Signal) {
+func (p *Process) Relay(sig syscall.Signal, _ time.Time) {
 	if sig != syscall.SIGINT && sig != syscall.SIGQUIT {
 		p.command.signal(sig)
 	}

@@ -56,7 +56,7 @@ func (d deadline) left() (mono, boot time.Duration) {
 type request struct {
 	until  deadline
 	signal syscall.Signal
-	// relayed: lockstep has received the signal. The command may have received it, too.
+	// relayed: lockstep received the signal at the time in until. The command may have received it, too.
 	relayed bool
 	// keep is a process that ends with the command, or 0.
 	keep int

@@ -3,6 +3,9 @@ package lockcmd
 import (
 	"context"
 	"errors"
+	"os"
+	"path"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,15 +15,23 @@ import (
 	"lockstep/client/members"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/guard"
+	"lockstep/cmd/lockstep/internal/lockedjob"
 	"lockstep/internal/prose"
 )
 
-// nameSlack is how much longer than its TTL the session of a crashed member may keep the name, as during a change of leader.
-const nameSlack = 10 * time.Second
+const (
+	// nameSlack is how much longer than its TTL a crashed member may keep the name, as during a failover.
+	nameSlack = 10 * time.Second
+	// withdrawTimeout limits how long an outage can delay the signal that stops a member.
+	withdrawTimeout = 3 * time.Second
+	// statusInterval is the minimum time between two reports of the same outage.
+	statusInterval = time.Minute
+)
 
 func joinCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	f := lockFlags{joins: true, waitSet: true, conflictCode: cli.ExitNotAcquired}
 	var as string
+	var strict bool
 	cmd := &cobra.Command{
 		Use:        "join GROUP NAME [flags] -- CMD [ARGS...]",
 		SuggestFor: []string{"register"},
@@ -29,11 +40,16 @@ func joinCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 holds the lock GROUP/NAME, whose value is the text of --as. To add a node to the cluster, see
 "lockstep members add" instead.
 
-CMD is stopped before others see the member go, as with "lockstep lock", and gets the same
-environment and exit codes. After a crash, the old process keeps the name for up to --ttl, and
+CMD keeps running during an outage, and the member rejoins afterwards. CMD is stopped, with exit
+code 76, only if the name is revoked or another process has taken it. CMD gets no fencing token,
+because each rejoin changes it. With --strict, CMD is stopped before another process can acquire
+the name, as with "lockstep lock", and gets the same environment.
+
+On SIGTERM or SIGINT, lockstep withdraws the address and then forwards the signal. The member keeps
+its name until CMD exits. After a crash, the old process keeps the name for up to --ttl, and
 lockstep waits for that. 75 means that the name is in use, or the group frozen, when --wait ends.
 
-While somebody holds GROUP/.gate, the group is frozen: new members wait. A member whose CMD
+While GROUP/.gate is locked, the group is frozen: new members wait. A member whose CMD
 exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end counts at once.`,
 		Example: `  lockstep join /workers "$(hostname)" --as "$(hostname):8080" -- ./worker --listen :8080
   lockstep locks /workers     # the members
@@ -57,6 +73,9 @@ exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end 
 			if as == "" || len(as) > client.MaxValue {
 				return cli.Usagef("lockstep join: --as has %d bytes: want 1 to %d", len(as), client.MaxValue)
 			}
+			if f.ttl <= 0 {
+				return cli.Usagef("lockstep join: --ttl %v is not positive: want a time such as 30s", f.ttl)
+			}
 			if f.wait < 0 {
 				return cli.Usagef("lockstep join: --wait %v is negative: want a time such as 30s", f.wait)
 			}
@@ -66,8 +85,12 @@ exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end 
 				f.wait = f.ttl + nameSlack
 			}
 			f.value, f.began = []byte(as), time.Now()
-			err = runLocked(cmd.Context(), conn, out, []client.LockRequest{{Path: at}}, args[2:], f)
-			if errors.As(err, new(conflict)) {
+			if strict {
+				err = runLocked(cmd.Context(), conn, out, []client.LockRequest{{Path: at}}, args[2:], f)
+			} else {
+				err = runMember(cmd.Context(), conn, out, at, args[2:], f)
+			}
+			if errors.As(err, new(conflict)) || errors.Is(err, members.ErrNameInUse) {
 				hint := "give each process its own NAME; after a restore, an old session keeps it for minutes: lockstep explain " + prose.ShellQuote(at)
 				return &cli.Error{Text: at + ": " + members.ErrNameInUse.Error(), Code: cli.ExitNotAcquired, Hint: hint}
 			}
@@ -79,34 +102,124 @@ exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end 
 	flags.Lookup("as").DefValue = "HOST[PID]" // the man page must not name the machine that built it
 	flags.DurationVar(&f.wait, "wait", 0, "give up after this long (default: --ttl plus 10s for the name, and no limit for a frozen group)")
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the member is removed after this long without a heartbeat")
-	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the member's lock is revoked")
+	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after its name is revoked or taken")
+	flags.BoolVar(&strict, "strict", false, "stop CMD during an outage, so that two processes never run under one name")
 	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsUsage)
 	return cmd
 }
 
-// enterGroup makes the job a member, once its group is not frozen.
+// runMember runs the command as a member that survives outages. at is the member's lock.
+func runMember(ctx context.Context, conn *cli.Connector, out cli.Output, at string, args []string, f lockFlags) error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	executable, err := lockedjob.LookPath(args[0])
+	if err != nil {
+		return err
+	}
+	defer catchSIGPIPE()()
+	conn.Label, conn.TTL = f.label(args[0]), f.ttl
+	connecting, cancel := f.connectContext(ctx)
+	defer cancel()
+	c, err := connectJob(connecting, conn, out)
+	if err != nil {
+		return err
+	}
+	defer c.Close() // releases the name without waiting for a frozen group
+	member, err := f.awaitJoin(ctx, out, at, func(opts ...members.Option) (*members.Membership, error) {
+		opts = append(opts, members.OnStatus(statusReporter(out, at)))
+		return members.Join(withInheritedSpan(ctx), c, lockpath.Parent(at), path.Base(at), f.value, opts...)
+	})
+	if err != nil {
+		return err
+	}
+	// The command runs under no lock of its own, so the variables of an enclosing one still apply.
+	outer := slices.DeleteFunc(os.Environ(), func(v string) bool { return !lockVariable.MatchString(v) })
+	command := lockedjob.Command{
+		Path: executable, Args: args, Env: environment(outer...), KillDaemons: f.killDaemons,
+		Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr},
+	}
+	reason := func() string { return cli.Message(context.Cause(member.Context())) }
+	outcome, err := lockedjob.Run(command, newEndlessValidity(), lockedjob.Config{
+		Window: f.ttl, Notef: out.Notef, LossReason: reason, BeforeStop: withdrawer(out, member),
+		Revoked: member.Context().Done(), RevokedReason: reason, Yield: f.yield,
+	})
+	switch {
+	case err != nil:
+		return err
+	case outcome.Lost:
+		return cli.ExitError(cli.ExitLost)
+	case outcome.Signal != 0:
+		return cli.SignalError{Signal: outcome.Signal}
+	case outcome.Code == 0:
+		leaveGroup(ctx, member.Context(), out, member, f.ttl)
+	}
+	return cli.ExitError(outcome.Code)
+}
+
+// enterGroup makes the job a strict member.
 func (j *job) enterGroup(ctx context.Context) (err error) {
-	defer showProgress(j.out, progressDelay, "waiting to join: "+j.frozenHint())()
-	var wait []client.LockOption
-	if by := j.flags.joinBy; !by.IsZero() {
-		wait = append(wait, client.WithWait(max(time.Until(by), time.Millisecond)))
-	}
-	j.member, err = members.Enter(ctx, j.client, j.held[0], j.flags.value, wait...)
-	if errors.Is(err, client.ErrTimeout) && ctx.Err() == nil {
-		return &cli.Error{Text: "the wait to join is over", Code: cli.ExitNotAcquired, Hint: j.frozenHint()}
-	}
+	j.member, err = j.flags.awaitJoin(ctx, j.out, j.held[0].Path(), func(opts ...members.Option) (*members.Membership, error) {
+		return members.Enter(ctx, j.client, j.held[0], j.flags.value, opts...)
+	})
 	return err
 }
 
-// leaveGroup waits for a frozen group, but no longer than a member that has crashed would stay in it.
-func (j *job) leaveGroup(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, j.flags.ttl)
-	defer cancel()
-	defer context.AfterFunc(j.revoked, cancel)()
-	defer showProgress(j.out, progressDelay, "waiting to leave: "+j.frozenHint())()
-	_ = j.member.Leave(ctx) // otherwise the member goes with its session
+// awaitJoin calls join with the options that the flags set, and explains a long or failed wait.
+func (f lockFlags) awaitJoin(
+	ctx context.Context, out cli.Output, at string, join func(...members.Option) (*members.Membership, error),
+) (*members.Membership, error) {
+	defer showProgress(out, progressDelay, "waiting to join: the name may be in use, or the group frozen or moving; see: lockstep locks "+
+		prose.ShellQuote(lockpath.Parent(at)))()
+	opts := []members.Option{members.WithLockOptions(client.WithWait(f.wait), client.WithLink(f.jobLink(os.Getenv)))}
+	if !f.joinBy.IsZero() {
+		opts = append(opts, members.WithWait(max(time.Until(f.joinBy), time.Millisecond)))
+	}
+	member, err := join(opts...)
+	if errors.Is(err, client.ErrTimeout) && !errors.Is(err, client.ReasonMoving) && ctx.Err() == nil {
+		return nil, &cli.Error{Text: "timed out waiting to join", Code: cli.ExitNotAcquired, Hint: frozenHint(at)}
+	}
+	return member, err
 }
 
-func (j *job) frozenHint() string {
-	return "the group may be frozen; see: lockstep explain " + prose.ShellQuote(lockpath.Parent(j.held[0].Path())+"/.gate")
+// statusReporter returns the function for members.OnStatus.
+func statusReporter(out cli.Output, at string) func(error) {
+	var reported time.Time
+	return func(err error) {
+		switch {
+		case err == nil:
+			reported = time.Time{}
+			out.Notef("%s is listed again", at)
+		case time.Since(reported) >= statusInterval:
+			reported = time.Now()
+			out.Notef("the command keeps running while lockstep tries to rejoin: %s", cli.Message(err))
+		}
+	}
+}
+
+// withdrawer returns the function for lockedjob.Config.BeforeStop, or nil if member is nil.
+func withdrawer(out cli.Output, member *members.Membership) func() {
+	if member == nil {
+		return nil
+	}
+	return func() {
+		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
+		defer cancel()
+		if err := member.Withdraw(ctx); errors.Is(err, context.DeadlineExceeded) {
+			out.Notef("the cluster is unresponsive: stopping the command although its address may still be listed")
+		}
+	}
+}
+
+// leaveGroup waits for a frozen group, but no longer than a crashed member would stay in it.
+func leaveGroup(ctx, revoked context.Context, out cli.Output, member *members.Membership, ttl time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, ttl)
+	defer cancel()
+	defer context.AfterFunc(revoked, cancel)()
+	defer showProgress(out, progressDelay, "waiting to leave: "+frozenHint(member.Grant().Path()))()
+	_ = member.Leave(ctx) // otherwise the member is removed with its session
+}
+
+func frozenHint(member string) string {
+	return "the group may be frozen; see: lockstep explain " + prose.ShellQuote(lockpath.Parent(member)+"/.gate")
 }

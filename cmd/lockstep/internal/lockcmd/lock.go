@@ -287,14 +287,11 @@ func runLocked(
 	}
 	connecting, connected := f.connectContext(ctx)
 	defer connected()
-	responded := showProgress(out, maxProgressInterval, "no answer from the cluster yet; retrying until --timeout")
-	c, err := conn.Open(connecting)
-	responded()
+	c, err := connectJob(connecting, conn, out)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	warnOfExpiry(conn, out, time.Now())
 	if f.once != nil {
 		if due, err := f.once.lookUp(connecting, out, c, locks[0].Path); !due {
 			return err
@@ -327,6 +324,16 @@ func runLocked(
 		return err
 	}
 	return j.run(ctx, lockedjob.Command{Path: executable, Args: command, KillDaemons: f.killDaemons}, requested, borrowed)
+}
+
+// connectJob opens the client for a command that runs a job.
+func connectJob(ctx context.Context, conn *cli.Connector, out cli.Output) (*client.Client, error) {
+	defer showProgress(out, maxProgressInterval, "no answer from the cluster yet; retrying until --timeout")()
+	c, err := conn.Open(ctx)
+	if err == nil {
+		warnOfExpiry(conn, out, time.Now())
+	}
+	return c, err
 }
 
 // holdMinimum keeps the locks for the rest of --min-hold after the command has ended. It returns early if a lock is

@@ -109,8 +109,9 @@ func (j *job) run(
 	began, started := time.Now(), false
 	outcome, err := lockedjob.Run(command, j.all, lockedjob.Config{
 		Window: window, LossReason: func() string { return lossReason(j.session, j.all) }, Revoked: j.revoked.Done(), Yield: j.flags.yield,
-		Notef:   func(format string, args ...any) { j.out.Notef(format, args...) },
-		Started: func(has func(int, bool) bool) { started = true; controls.Admit(has) },
+		Notef:      func(format string, args ...any) { j.out.Notef(format, args...) },
+		BeforeStop: withdrawer(j.out, j.member),
+		Started:    func(has func(int, bool) bool) { started = true; controls.Admit(has) },
 	})
 	j.ended.Store(true)
 	j.failed = started && (outcome.Lost || outcome.Code != 0)
@@ -124,7 +125,7 @@ func (j *job) run(
 		return err
 	}
 	if j.member != nil && !j.failed {
-		j.leaveGroup(ctx)
+		leaveGroup(ctx, j.revoked, j.out, j.member, j.flags.ttl)
 	}
 	var interrupted error
 	if left := j.flags.minHold - time.Since(began); left > 0 {

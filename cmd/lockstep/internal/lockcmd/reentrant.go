@@ -152,7 +152,7 @@ func runBorrowed(ctx context.Context, out cli.Output, command lockedjob.Command,
 	}
 	command.Env = environment(append(variables, jobsocket.Variable+"="+controls.Path())...)
 	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Dir()
-	validity := borrowedValidity{until: time.Now().AddDate(100, 0, 0)}
+	validity := newEndlessValidity() // the process that holds the locks stops this one if they are lost
 	outcome, err := lockedjob.Run(command, validity, lockedjob.Config{Yield: yield, Notef: out.Notef, Started: controls.Admit})
 	switch {
 	case err != nil:
@@ -164,9 +164,11 @@ func runBorrowed(ctx context.Context, out cli.Output, command lockedjob.Command,
 	}
 }
 
-// borrowedValidity never ends. The process that holds the locks stops this one if they are lost.
-type borrowedValidity struct{ until time.Time }
+// endlessValidity is for a command that this process does not stop at a deadline.
+type endlessValidity struct{ until time.Time }
 
-func (borrowedValidity) Held() bool               { return true }
-func (v borrowedValidity) HeldUntil() time.Time   { return v.until }
-func (borrowedValidity) Context() context.Context { return context.Background() }
+func newEndlessValidity() endlessValidity { return endlessValidity{time.Now().AddDate(100, 0, 0)} }
+
+func (endlessValidity) Held() bool               { return true }
+func (v endlessValidity) HeldUntil() time.Time   { return v.until }
+func (endlessValidity) Context() context.Context { return context.Background() }

@@ -41,6 +41,11 @@ type Config struct {
 	// and kills it after Yield.
 	Revoked <-chan struct{}
 	Yield   time.Duration
+	// RevokedReason, if not nil, replaces "the lock is revoked" in the message to the user.
+	RevokedReason func() string
+	// BeforeStop, if not nil, runs in its own goroutine at the first SIGTERM or SIGINT. These signals
+	// are relayed only after it has returned. Servers often survive the others, such as SIGHUP.
+	BeforeStop func()
 	// Started, if not nil, is called when the command runs. The function that it gets reports whether a process belongs
 	// to the command.
 	Started func(has func(pid int, keep bool) bool)
@@ -133,12 +138,22 @@ func startError(path string, err error) error {
 	}
 }
 
+type receivedSignal struct {
+	signal syscall.Signal
+	at     time.Time
+}
+
 type runner struct {
 	validity Validity
 	plan     plan
 	cfg      Config
 	signals  chan os.Signal
 	process  *guard.Process
+
+	// delayed has the signals that are waiting for Config.BeforeStop. prepared is closed when it
+	// returns, and is nil while no signal is waiting.
+	delayed  []receivedSignal
+	prepared chan struct{}
 
 	warned, killed bool
 	// yieldDeadline is when to kill the command after a revocation; zero if the lock was not revoked.
@@ -173,7 +188,12 @@ func (r *runner) watch() Outcome {
 			return r.outcome(status)
 		case sig := <-r.signals:
 			if sig != syscall.SIGCONT { // this process was stopped: check at once
-				r.process.Relay(sig.(syscall.Signal))
+				r.relay(sig.(syscall.Signal))
+			}
+		case <-r.prepared:
+			r.prepared, r.cfg.BeforeStop = nil, nil
+			for _, s := range r.delayed {
+				r.process.Relay(s.signal, s.at)
 			}
 		case <-revoked:
 			revoked = nil
@@ -183,6 +203,22 @@ func (r *runner) watch() Outcome {
 		case <-timer.C:
 		}
 		timer.Reset(r.check())
+	}
+}
+
+// relay passes a signal to the command. It never blocks, because the validity checks must continue.
+func (r *runner) relay(sig syscall.Signal) {
+	if r.cfg.BeforeStop == nil || sig != syscall.SIGTERM && sig != syscall.SIGINT {
+		r.process.Relay(sig, time.Now())
+		return
+	}
+	r.delayed = append(r.delayed, receivedSignal{sig, time.Now()})
+	if r.prepared == nil {
+		r.prepared = make(chan struct{})
+		go func() {
+			r.cfg.BeforeStop()
+			close(r.prepared)
+		}()
 	}
 }
 
@@ -240,7 +276,11 @@ func (r *runner) yield() {
 	r.yieldDeadline = time.Now().Add(r.cfg.Yield)
 	if !r.warned && r.process.Running() {
 		r.warned = true
-		r.tellToStop("the lock is revoked: telling the command to stop within %v", r.cfg.Yield)
+		why := "the lock is revoked"
+		if r.cfg.RevokedReason != nil {
+			why = r.cfg.RevokedReason()
+		}
+		r.tellToStop("%s: telling the command to stop within %v", why, r.cfg.Yield)
 	}
 }
 

@@ -1,0 +1,72 @@
+//go:build linux
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+func TestJoinRejoinsUnlessTakenOrRevoked(t *testing.T) {
+	testenv.Slow(t, "waits for sessions to expire")
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	join := func(name, ttl string) *harness.Process {
+		p := c.CLI(t, "join", "/web", name, "--ttl", ttl, "--", "sh", "-c", "echo token=${LOCKSTEP_TOKEN-none}; exec sleep 600")
+		assert.Equal(t, "none", p.Line(t, "token="))
+		return p
+	}
+	observer := c.Client(t)
+	awaitListed := func(name string, want bool) {
+		harness.Eventually(t, "the listing of "+name, func() bool {
+			value, err := observer.Value(t.Context(), "/web/"+name)
+			return err == nil && (value.Grant != 0) == want
+		})
+	}
+	survivor, replaced := join("a", "5s"), join("b", "5s")
+	survivor.Signal(t, syscall.SIGSTOP)
+	replaced.Signal(t, syscall.SIGSTOP)
+	successor := join("b", "1m")
+	awaitListed("a", false)
+	survivor.Signal(t, syscall.SIGCONT)
+	replaced.Signal(t, syscall.SIGCONT)
+
+	awaitListed("a", true)
+	assert.Equal(t, 76, replaced.Wait(t), replaced.Output())
+	assert.Contains(t, replaced.Output(), "another process has this name")
+	exits(t, c, 0, "", "release", "/web/b", "--force")
+	assert.Equal(t, 76, successor.Wait(t), successor.Output())
+
+	c.Nodes[0].Kill(t)
+	survivor.Signal(t, syscall.SIGTERM)
+	survivor.Wait(t)
+	assert.Contains(t, survivor.Output(), "may still be listed")
+}
+
+func TestJoinWithdrawsBeforeItDrains(t *testing.T) {
+	t.Parallel()
+	const script = `trap 'echo "reload: $("$0" get /web/a)."' HUP
+		trap 'echo "drain: $("$0" get /web/a 2>/dev/null)."' TERM
+		echo working; until [ -e "$1" ]; do sleep 0.1; done`
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	for _, mode := range []string{"--strict=false", "--strict"} {
+		drained := filepath.Join(t.TempDir(), "drained")
+		p := c.CLI(t, "join", "/web", "a", mode, "--as", "address", "--", "sh", "-c", script, harness.Binary(t, "lockstep"), drained)
+		p.Line(t, "working")
+		p.Signal(t, syscall.SIGHUP)
+		assert.Equal(t, "address.", p.Line(t, "reload: "), mode)
+		p.Signal(t, syscall.SIGTERM)
+		assert.Equal(t, ".", p.Line(t, "drain: "), mode)
+		exits(t, c, 75, "another process has this name", "join", "/web", "a", "--wait", "0s", "--", "true")
+		require.NoError(t, os.WriteFile(drained, nil, 0o600))
+		assert.Zero(t, p.Wait(t), p.Output())
+	}
+}
