@@ -53,15 +53,20 @@ func (e *Engine) overNamespaceQuota(namespace string, more func() int) Result {
 	if needs == 0 {
 		return nil
 	}
-	from, to := lockpath.DescendantRange(namespace)
-	used := e.locks.Rank(to) - e.locks.Rank(from)
-	if _, found := e.findLock(namespace); found {
-		used++
-	}
-	if used+needs > int(quota) {
+	if e.countLocks(namespace)+needs > int(quota) {
 		return e.quotaReached(quota, "locks in use in "+namespace)
 	}
 	return nil
+}
+
+// countLocks counts the lock records in a namespace.
+func (st *state) countLocks(namespace string) int {
+	from, to := lockpath.DescendantRange(namespace)
+	used := st.locks.Rank(to) - st.locks.Rank(from)
+	if _, found := st.locks.Get(namespace); found {
+		used++
+	}
+	return used
 }
 
 func (e *Engine) quotaReached(quota uint32, limit string) *Rejected {

@@ -68,11 +68,11 @@ func (e *Engine) forgetUser(u *user) {
 }
 
 // refreshPermissions looks up the permissions and the quota of a principal again if they may have changed.
-func (e *Engine) refreshPermissions(u *user) {
-	if e.acl != nil && u.version != e.acl.version {
-		u.permissions = e.acl.Of(u.Principal)
-		u.quota = e.acl.QuotaOf(u.Principal)
-		u.version = e.acl.version
+func (st *state) refreshPermissions(u *user) {
+	if st.acl != nil && u.version != st.acl.version {
+		u.permissions = st.acl.Of(u.Principal)
+		u.quota = st.acl.QuotaOf(u.Principal)
+		u.version = st.acl.version
 	}
 }
 

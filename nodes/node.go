@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"lockstep/api/capacity"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/audit"
@@ -174,6 +175,8 @@ func (n *Node) build() error {
 		return err
 	}
 	n.replica.Subscribe(n.hub)
+	n.AddCapacitySource(n.peers.Measure)
+	n.AddCapacitySource(func(r capacity.Report) { n.hub.Measure(r, n.server.ACL()) })
 	n.peers.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeWatch, n.serveWatches)
 	n.asker = peerrpc.New(n.lifetime, n.peers, responder{n.server, n}, deps.Logger)
 	return nil
@@ -248,7 +251,9 @@ func (n *Node) Status() *lockstepv1.Status {
 			Node: n.cfg.Node, Version: n.cfg.Version, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Role: raftwire.Stopped.String(),
 		}
 	}
-	return n.server.Status()
+	status := n.server.Status()
+	serve.HideSubjects(status) // the admin HTTP server is not limited to operators
+	return status
 }
 
 // ClusterID returns the ID of the cluster that the node's disk belongs to. It is empty if the disk

@@ -3,6 +3,7 @@ package nodes
 import (
 	"time"
 
+	"lockstep/api/capacity"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
 	"lockstep/engine"
@@ -87,3 +88,9 @@ func (n *Node) WaitGraph() *lockstepv1.WaitGraph { return n.server.WaitGraph() }
 
 // Replica returns the node's state, for bug reports and test oracles.
 func (n *Node) Replica() *replica.Replica { return n.replica }
+
+// Capacity returns the usage of all limits; see serve.Server.Capacity.
+func (n *Node) Capacity() capacity.Report { return n.server.Capacity() }
+
+// AddCapacitySource registers a function that measures further limits, such as a listener's.
+func (n *Node) AddCapacitySource(measure func(capacity.Report)) { n.server.AddCapacitySource(measure) }

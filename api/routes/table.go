@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/api/capacity"
 	"lockstep/api/lockpath"
 )
 
@@ -114,4 +115,21 @@ func (c *Change) Concerns(prefix string) bool {
 		}
 	}
 	return false
+}
+
+// Measure reports the usage of the table's limits.
+func (t *Table) Measure(r capacity.Report) {
+	var routed, spread capacity.Top
+	for _, prefix := range t.Routes.Prefixes() {
+		if prefix != lockpath.Root {
+			routed.Used++
+		}
+		if t.Routes.IsSpread(prefix) {
+			spread.Used++
+		}
+	}
+	r.Observe(capacity.RoutedNamespaces, routed, MaxNamespaces)
+	r.Observe(capacity.SpreadNamespaces, spread, MaxSpread)
+	r.Observe(capacity.RouteBytes, capacity.Top{Used: int64(t.bytes())}, maxBytes)
+	r.Observe(capacity.Clusters, capacity.Top{Used: int64(len(t.Clusters))}, MaxClusters)
 }

@@ -119,6 +119,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	if err != nil {
 		return &codedError{exitcode.Config, err}
 	}
+	node.AddCapacitySource(network.Measure)
 	watched := adminDeps{node: node, measured: measured, directory: directory, identity: identity, own: own, gate: gate}
 	reporter = monitor(loaded, watched, recentLog)
 	tuneGC()

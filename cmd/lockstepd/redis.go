@@ -39,6 +39,7 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logge
 		Proxies: p.limits.Proxies, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
 	}, tcp.PortDeps{
 		Auth: p.gate, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, Rejection: redisRejection, Full: p.full,
+		AddCapacitySource: node.AddCapacitySource,
 	})
 	logger.Info("the Redis port is open", "address", p.listener.Addr().String(), "plain", p.Plain, "anonymous", p.Anonymous,
 		"advertise", p.address)

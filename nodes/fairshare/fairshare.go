@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"lockstep/api/capacity"
 )
 
 // Fits reports whether a principal that already uses own may take n more. used is what all
@@ -12,6 +14,11 @@ import (
 // The total capacity is twice limit, and a principal may use at most as much as remains free. So one principal alone leaves half of
 // everything to others, two leave a third, and there is always a part left for the next one.
 func Fits(own, n, used, limit int64) bool { return own+n <= 2*limit-(used+n) }
+
+// Observe reports the usage of a resource that is divided by Fits.
+func Observe(r capacity.Report, l *capacity.Limit, top capacity.Top, used, limit int64) {
+	r.ObserveShared(l, top, used, 2*limit, 1)
+}
 
 // FitsOperator is like Fits for a principal that may be an operator, for whom a part is reserved. It calls operator only if
 // nothing else is free.
@@ -48,23 +55,26 @@ const (
 	kinds
 )
 
-// texts has two names of each kind, for metrics and for people, and what a client that has too much of it can do.
-var texts = [kinds]struct{ label, name, advice string }{
-	Connections: {"connections", "connections", "close some, let more goroutines share one, or use another node"},
-	Streams:     {"streams", "streams", "close some, or use another node"},
-	Relays:      {"relays", "streams relayed to the leader", "close some, or connect to the leader"},
-	Frames:      {"request_bytes", "bytes of unfinished requests", "send fewer large requests at once"},
-	Responses:   {"response_bytes", "bytes of unread answers", "read them first"},
-	Reads:       {"reads", "reads in progress", "wait for some of them"},
-	Bindings:    {"bindings", "sessions bound on connections", "close connections that you do not need"},
-	Searches:    {"searches", "searches of the audit log in progress", "wait for one of them"},
+// texts has each kind's capacity entry, and its name and advice in errors.
+var texts = [kinds]struct {
+	limit        *capacity.Limit
+	name, advice string
+}{
+	Connections: {capacity.Connections, "connections", "close some, let more goroutines share one, or use another node"},
+	Streams:     {capacity.Streams, "streams", "close some, or use another node"},
+	Relays:      {capacity.Relays, "streams relayed to the leader", "close some, or connect to the leader"},
+	Frames:      {capacity.RequestBytes, "bytes of unfinished requests", "send fewer large requests at once"},
+	Responses:   {capacity.ResponseBytes, "bytes of unread answers", "read them first"},
+	Reads:       {capacity.Reads, "reads in progress", "wait for some of them"},
+	Bindings:    {capacity.Bindings, "sessions bound on connections", "close connections that you do not need"},
+	Searches:    {capacity.Searches, "searches of the audit log in progress", "wait for one of them"},
 }
 
 // String returns the name of the kind.
 func (k Kind) String() string { return texts[k].name }
 
 // Label returns the name of the kind in metrics.
-func (k Kind) Label() string { return texts[k].label }
+func (k Kind) Label() string { return texts[k].limit.Name }
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
@@ -210,4 +220,17 @@ type Usage struct {
 // Usage returns the current usage of a kind.
 func (t *Table) Usage(k Kind) Usage {
 	return Usage{Used: t.used[k].Load(), Rejected: t.rejected[k].Load()}
+}
+
+// Measure reports the usage of every kind.
+func (t *Table) Measure(r capacity.Report) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for k := range kinds {
+		var top capacity.Top
+		for principal, a := range t.of {
+			top = top.Max(capacity.Principal(principal, a.own[k].Load()))
+		}
+		Observe(r, texts[k].limit, top, t.used[k].Load(), t.limits[k])
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"sync/atomic"
 
+	"lockstep/api/capacity"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/fairshare"
 )
@@ -52,3 +53,6 @@ func (m *Manager) Stats() Stats {
 	stats.Rejected = m.rejections.snapshot()
 	return stats
 }
+
+// Measure reports the usage of the resources that clients share on this node.
+func (m *Manager) Measure(r capacity.Report) { m.shares.Measure(r) }

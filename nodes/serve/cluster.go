@@ -155,6 +155,9 @@ func getCluster(q *request) {
 		if !visible && n.GetStatus() != nil {
 			hideCounts(n.GetStatus())
 		}
+		if !q.operator() {
+			HideSubjects(n.GetStatus())
+		}
 	}
 	c.Findings = diagnosis.Findings(c, s.clocks.Wall())
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Cluster{Cluster: c}})

@@ -67,9 +67,9 @@ func (s *Server) measure() <-chan struct{} {
 	return done
 }
 
-// await waits until done is closed, for at most measureTimeout.
-func (s *Server) await(done <-chan struct{}) {
-	timer := s.clocks.Mono.NewTimer(measureTimeout)
+// await waits until done is closed, for at most timeout.
+func (s *Server) await(done <-chan struct{}, timeout time.Duration) {
+	timer := s.clocks.Mono.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-done:

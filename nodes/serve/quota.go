@@ -3,9 +3,12 @@ package serve
 import (
 	"fmt"
 	"maps"
+	"math"
+	"strings"
 	"sync"
 	"time"
 
+	"lockstep/api/capacity"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/ratelimit"
@@ -22,6 +25,8 @@ type quotaLimiter struct {
 type quotaBucket struct {
 	ratelimit.TokenBucket
 	limit ratelimit.Limit
+	// charged is the recent rate at which tokens were removed.
+	charged rate
 }
 
 const (
@@ -61,7 +66,21 @@ func (m *quotaLimiter) take(principal string, quota uint32, weight int, minToken
 		return limit.TimeFor(minTokens - left)
 	}
 	b.Take(limit, float64(weight), now)
+	b.charged.add(float64(weight)*singleEvent, now)
 	return 0
+}
+
+// measure reports the highest recent request rate in relation to its quota. The token count would
+// give no warning, because a bucket stays full until the rate exceeds the quota.
+func (m *quotaLimiter) measure(r capacity.Report, now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, b := range m.buckets {
+		if perSecond := int64(math.Round(b.charged.now(now))); perSecond > 0 {
+			principal := strings.TrimLeft(name, bindingsPrefix+heartbeatsPrefix)
+			r.Observe(capacity.RequestQuota, capacity.Principal(principal, perSecond), int64(b.limit.PerSecond))
+		}
+	}
 }
 
 // exhausted reports whether less than a tenth of a principal's quota is left. The quota must not be 0.

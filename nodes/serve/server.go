@@ -88,7 +88,7 @@ type Deps struct {
 	Operators Operators
 	Clocks    clocks.Clocks
 	Logger    *slog.Logger
-	// AddCounts adds the numbers of clients and requests, and the lag, to the status.
+	// AddCounts adds the numbers of clients and requests, the lag and the capacity to the status.
 	AddCounts bool
 	// RelayBase is the first number for this node's client connections. It is random, so that a
 	// restarted node does not reuse the numbers known to other nodes.
@@ -164,6 +164,7 @@ type Server struct {
 	largeSlots  *fairshare.FairSemaphore
 	proofs      proofs
 	statusCache statusCache
+	capacity    capacityCache
 	// searchGroups lets equal searches share one answer.
 	searchGroups searchGroups
 	// backupLock is held while the node writes a backup.

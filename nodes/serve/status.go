@@ -15,7 +15,7 @@ func (s *Server) probeQuorum() {
 	measured := s.measure()
 	s.prove()
 	if leader, _ := s.raft.Leader(); leader == "" {
-		s.await(measured) // long round trips may be the cause
+		s.await(measured, measureTimeout) // long round trips may be the cause
 	}
 }
 
@@ -25,6 +25,9 @@ func status(q *request) {
 	if !q.conn.permissions(q.server).May(authz.Read, "/") {
 		hideCounts(st)
 	}
+	if !q.operator() {
+		HideSubjects(st)
+	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})
 }
 
@@ -33,7 +36,7 @@ func hideCounts(st *lockstepv1.Status) {
 	st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0, 0
 	st.Digest, st.DigestIndex = "", 0
 	st.Clients, st.Requests = 0, 0
-	st.Backups = nil
+	st.Backups, st.Capacity = nil, nil
 	st.DiskFree, st.AuditLost = nil, 0
 	st.CountsHidden = true
 }
@@ -65,6 +68,7 @@ func (s *Server) Status() *lockstepv1.Status {
 	st.Quorum = !since.mono.IsZero() && s.since(since) <= proofTimeout+time.Second
 	if s.counted {
 		s.describeLag(st)
+		s.describeCapacity(st)
 	}
 	clocks := s.replica.Clocks()
 	s.replica.Read(func(e *engine.Engine) {

@@ -36,9 +36,11 @@ var rules = []rule{
 	{"internal/localcluster", []string{"internal/configfile", "transport/..."}, "it runs nodes as processes, and does not link them"},
 
 	{"api", []string{}, "every package may import the protocol, so it imports none"},
-	{"api/routes", []string{"api/lockpath"}, "clients and engines share the table of routes, so it imports neither"},
+	{"api/routes", []string{"api/capacity", "api/lockpath"}, "clients and engines share the table of routes, so it imports neither"},
 
-	{"engine", []string{"api/lockpath", "api/routes", "engine/...", "internal/testprobe"}, "the engine is a pure function of its log"},
+	{"engine", []string{
+		"api/capacity", "api/lockpath", "api/routes", "engine/...", "internal/testprobe",
+	}, "the engine is a pure function of its log"},
 
 	{"transport", []string{
 		"api/...", "internal/testprobe", "internal/ratelimit", "transport/...",
@@ -59,20 +61,20 @@ var rules = []rule{
 	{"nodes/disk/offline", []string{
 		"engine/...", "nodes/disk", "nodes/group/recovery", "nodes/group/raftwire",
 	}, "it begins epochs in the directories of stopped nodes"},
-	{"nodes/fairshare", []string{"internal/ratelimit"}, "it counts what clients use, whatever that is"},
+	{"nodes/fairshare", []string{"api/capacity", "internal/ratelimit"}, "it counts what clients use, whatever that is"},
 	{"nodes/group/detector", []string{"api/...", "internal/testprobe"}, "it asks nodes through functions that are injected"},
 	{"nodes/group/recovery", []string{
 		"engine/...", "nodes/group/raftwire", "nodes/group/replica", "nodes/identity",
 	}, "it writes the first state of an epoch to stores that are injected"},
 	{"nodes/group/expiry", []string{"engine/...", "internal/testprobe"}, "silence is arithmetic on clocks that are injected"},
 	{"nodes/group/leadership", []string{
-		"engine/...", "internal/testprobe", "nodes/group/expiry", "nodes/group/propose", "nodes/group/quorum",
+		"api/capacity", "engine/...", "internal/testprobe", "nodes/group/expiry", "nodes/group/propose", "nodes/group/quorum",
 		"nodes/group/raftwire", "nodes/group/replica", "transport/...",
 	}, "it holds everything that ends with a term"},
 	{"nodes/group/propose", []string{
-		"engine/...", "internal/testprobe", "nodes/fairshare", "nodes/group/raftwire", "nodes/group/replica",
+		"api/capacity", "engine/...", "internal/testprobe", "nodes/fairshare", "nodes/group/raftwire", "nodes/group/replica",
 	}, "it turns commands into log entries"},
-	{"nodes/group/quorum", []string{"internal/testprobe"}, "a quorum check needs responses of voters, not Raft itself"},
+	{"nodes/group/quorum", []string{"api/capacity", "internal/testprobe"}, "a quorum check needs responses of voters, not Raft itself"},
 	{"nodes/group/raftwire", []string{
 		"api/...", "internal/testprobe", "nodes/group/raftwire/...", "nodes/peers", "nodes/snapshotfile", "transport/...",
 	}, "only raftwire knows hashicorp/raft, and it knows nothing of locks"},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/api/capacity"
 	"lockstep/transport"
 	"lockstep/transport/authn"
 	"lockstep/transport/happyeyeballs"
@@ -77,6 +78,9 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	d := newDialer(cfg.Dial, deps.Auth.Credentials().Node != "", overUDP, overTCP)
 	return &Network{dialer: d, Authenticator: deps.Auth, quic: overUDP, tcp: overTCP, names: names}, nil
 }
+
+// Measure reports the usage of TCP sockets. QUIC connections need no file descriptors.
+func (n *Network) Measure(r capacity.Report) { n.tcp.Measure(r) }
 
 // Close closes every connection and every socket. It notifies the peers.
 func (n *Network) Close() error {

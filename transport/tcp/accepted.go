@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync"
 
+	"lockstep/api/capacity"
 	"lockstep/internal/ratelimit"
 	"lockstep/transport/authn"
 )
@@ -60,12 +61,8 @@ func (a *accepted) move(s *socket) {
 // keep protects the socket of an authenticated peer from eviction. It closes the socket instead if its host has used up its share.
 // A client then falls back to QUIC, which needs no file descriptor.
 func (a *accepted) keep(s *socket, isNode bool) {
-	limit := a.limit
-	if !isNode {
-		limit -= a.limit / reserveDivisor
-	}
 	a.mu.Lock()
-	fits := a.known.Fits(s.host, 1, int64(limit/2))
+	fits := a.known.Fits(s.host, 1, a.hostLimit(isNode))
 	if fits && a.unknown.Leave(s) {
 		s.known = true
 		a.known.Add(s.host, 1)
@@ -79,6 +76,26 @@ func (a *accepted) keep(s *socket, isNode bool) {
 	if a.full != nil {
 		a.full()
 	}
+}
+
+// hostLimit returns how many sockets one host may have while no other host has any.
+func (a *accepted) hostLimit(isNode bool) int64 {
+	limit := a.limit
+	if !isNode {
+		limit -= a.limit / reserveDivisor
+	}
+	return int64(limit / 2)
+}
+
+// measure reports the sockets of authenticated peers as the usage of l.
+func (a *accepted) measure(r capacity.Report, l *capacity.Limit) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var top capacity.Top
+	for host, n := range a.known.Of {
+		top = top.Max(capacity.Top{Kind: "host", Name: host.Addr().String(), Used: n})
+	}
+	r.ObserveShared(l, top, a.known.All, 2*a.hostLimit(false /* isNode */), 1)
 }
 
 // release gives the place of a closed socket back.

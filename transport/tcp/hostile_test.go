@@ -11,6 +11,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/capacity"
 	"lockstep/transport/authn"
 )
 
@@ -120,6 +121,9 @@ func TestNoHostTakesAllSockets(t *testing.T) {
 		silent()
 		require.Equal(t, []int{7, 3, 2, 1, 0}, []int{kept(1, false), kept(2, false), kept(3, false), kept(4, false), kept(5, false)})
 		require.Equal(t, len(all)-open(all), rejected)
+		report := capacity.Report{}
+		n.Measure(report)
+		require.GreaterOrEqual(t, report[capacity.TCPSockets].Percent(), 100.0)
 		require.Equal(t, 1, kept(6, true), "there is room for a node")
 		silent()
 		require.Equal(t, cfg.MaxSockets, open(all))

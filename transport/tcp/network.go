@@ -13,6 +13,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/api/capacity"
 	"lockstep/transport"
 	"lockstep/transport/authn"
 	"lockstep/transport/clocks"
@@ -86,6 +87,9 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	}
 	return &Network{cfg: cfg, deps: deps, accepted: accepted{limit: cfg.MaxSockets, full: deps.Full}}, nil
 }
+
+// Measure reports the usage of Config.MaxSockets.
+func (n *Network) Measure(r capacity.Report) { n.accepted.measure(r, capacity.TCPSockets) }
 
 // Dial implements transport.Network.
 func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/api/capacity"
 	"lockstep/transport/authn"
 	"lockstep/transport/clocks"
 )
@@ -53,6 +54,8 @@ type PortDeps struct {
 	Rejection func(why error) string
 	// Full is as in Deps.
 	Full func()
+	// AddCapacitySource, if not nil, receives a function that measures the usage of MaxSockets.
+	AddCapacitySource func(measure func(capacity.Report))
 }
 
 type port struct {
@@ -65,6 +68,9 @@ func ServePort(listener net.Listener, cfg PortConfig, deps PortDeps) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	p, open := &port{cfg, deps}, &accepted{limit: cfg.MaxSockets, full: deps.Full}
+	if deps.AddCapacitySource != nil {
+		deps.AddCapacitySource(func(r capacity.Report) { open.measure(r, capacity.RedisSockets) })
+	}
 	for raw := range arriving(ctx, listener, deps.Clock) {
 		go p.admit(ctx, open.socket(raw))
 	}

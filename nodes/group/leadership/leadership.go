@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lockstep/api/capacity"
 	"lockstep/engine"
 	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/propose"
@@ -102,6 +103,12 @@ func (t *Leadership) Confirm(urgent bool, done quorum.Done) { t.rounds.Confirm(u
 
 // Stats returns the proposer's counters.
 func (t *Leadership) Stats() propose.Stats { return t.proposer.Stats() }
+
+// Measure reports the usage of the leader's queues.
+func (t *Leadership) Measure(r capacity.Report) {
+	t.proposer.Measure(r)
+	t.rounds.Measure(r)
+}
 
 // AfterEnd calls f on a goroutine of its own when the leadership has ended, unless stop was called before.
 func (t *Leadership) AfterEnd(f func()) (stop func() bool) { return context.AfterFunc(t.lasts, f) }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/api/capacity"
 	"lockstep/engine"
 	"lockstep/internal/testprobe"
 	"lockstep/nodes/fairshare"
@@ -467,4 +468,15 @@ func fail(batch []pending, err error) {
 	for _, w := range batch {
 		w.done.Failed(err)
 	}
+}
+
+// Measure reports the usage of the command queue.
+func (p *Proposer) Measure(r capacity.Report) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var top capacity.Top
+	for principal, n := range p.waiting {
+		top = top.Max(capacity.Principal(principal, int64(n)))
+	}
+	fairshare.Observe(r, capacity.Commands, top, int64(len(p.queue)), int64(p.cfg.Queue))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/api/capacity"
 	"lockstep/internal/testprobe"
 )
 
@@ -98,7 +99,7 @@ func (r *Checker) Confirm(urgent bool, done Done) {
 	}
 	room := r.cfg.Queue
 	if urgent {
-		room = (room + 1) / 2
+		room = r.urgentLimit()
 	}
 	if len(r.waiting) >= room {
 		r.mu.Unlock()
@@ -334,4 +335,14 @@ func call(fire []func()) {
 	for _, f := range fire {
 		f()
 	}
+}
+
+// urgentLimit is the queue length at which urgent requests are rejected.
+func (r *Checker) urgentLimit() int { return (r.cfg.Queue + 1) / 2 }
+
+// Measure reports the usage of the queue.
+func (r *Checker) Measure(report capacity.Report) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	report.Observe(capacity.QuorumChecks, capacity.Top{Used: int64(len(r.waiting))}, int64(r.urgentLimit()))
 }

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"runtime"
 	"slices"
@@ -9,8 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/api/capacity"
 	"lockstep/api/routes"
 	"lockstep/engine"
+	"lockstep/engine/authz"
 	"lockstep/internal/testprobe"
 	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/replica"
@@ -45,6 +48,8 @@ type Hub struct {
 	stats   Stats
 	// watches counts the watches of each principal.
 	watches map[string]int
+	// streams holds the usage of each stream that has watches.
+	streams map[*usage]struct{}
 	// named holds the streams that have a WatchSet.stream_id.
 	named map[streamKey]*namedStream
 
@@ -83,7 +88,7 @@ func New(cfg Config) (*Hub, error) {
 	h := &Hub{
 		cfg: cfg, ring: make([]*[chunkEvents]engine.Event, min(cfg.Events, cfg.Bytes/eventBytes)/chunkEvents+1),
 		watches: make(map[string]int), workers: fairshare.NewFairSemaphore(turns), scratches: make(chan *scratch, turns),
-		limiter: newWorkLimiter(), named: make(map[streamKey]*namedStream),
+		limiter: newWorkLimiter(), named: make(map[streamKey]*namedStream), streams: make(map[*usage]struct{}),
 	}
 	for range turns {
 		h.scratches <- &scratch{events: make([]engine.Event, 0, readEvents)}
@@ -288,6 +293,24 @@ func (h *Hub) Stats() Stats {
 	return stats
 }
 
+// Measure reports the usage of the watch limits, and of the quotas in acl, which may be nil.
+func (h *Hub) Measure(r capacity.Report, acl *authz.List) {
+	var stream, top capacity.Top
+	h.mu.RLock()
+	total, watches := h.stats.Watches, maps.Clone(h.watches)
+	for u := range h.streams {
+		stream = stream.Max(capacity.Principal(u.principal, int64(u.watches)))
+	}
+	h.mu.RUnlock()
+	for principal, n := range watches {
+		own := capacity.Principal(principal, int64(n))
+		top = top.Max(own)
+		r.Observe(capacity.WatchQuota, own, int64(acl.QuotaOf(principal).Watches))
+	}
+	r.Observe(capacity.StreamWatches, stream, int64(h.cfg.Watches))
+	fairshare.Observe(r, capacity.Watches, top, int64(total), maxWatches)
+}
+
 // usage is what one stream contributes to the counts of watches. Hub.mu guards watches and released.
 type usage struct {
 	principal string
@@ -339,6 +362,11 @@ func (h *Hub) addLocked(u *usage, watches int) {
 		return
 	}
 	u.watches += watches
+	if u.watches > 0 {
+		h.streams[u] = struct{}{}
+	} else {
+		delete(h.streams, u)
+	}
 	h.stats.Watches += watches
 	h.watches[u.principal] += watches
 	if h.watches[u.principal] == 0 {

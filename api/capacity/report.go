@@ -1,0 +1,66 @@
+package capacity
+
+// WarnPercent is the usage at which the status warns and the alert LockstepNearLimit fires.
+const WarnPercent = 80
+
+// Usage is a measurement of one limit.
+type Usage struct {
+	// Rejections begin when Used reaches Limit. Limit is 0 if the limit does not apply.
+	Used, Limit int64
+	// Subject is the largest user, such as "principal shop" or "lock /jobs". It may be empty.
+	Subject string
+}
+
+// Percent returns Used as a percentage of Limit, which may be above 100.
+func (u Usage) Percent() float64 {
+	if u.Limit == 0 {
+		return 0
+	}
+	return 100 * float64(u.Used) / float64(u.Limit)
+}
+
+// Report holds the highest usage of each limit that applies.
+type Report map[*Limit]Usage
+
+// Observe records that top uses part of limit, unless another subject is closer to its own limit.
+// A limit of 0 is an unset quota, and is ignored.
+func (r Report) Observe(l *Limit, top Top, limit int64) {
+	if limit == 0 {
+		return
+	}
+	u := Usage{Used: top.Used, Limit: limit}
+	if old, found := r[l]; found && u.Percent() <= old.Percent() {
+		return
+	}
+	if top.Used > 0 && top.Name != "" {
+		u.Subject = top.Kind + " " + top.Name
+	}
+	r[l] = u
+}
+
+// ObserveShared records the usage of a resource of which each user may have at most factor times
+// what remains free. The largest user is rejected before the resource is full, so the recorded
+// limit is the total usage at which that happens if this user keeps growing.
+func (r Report) ObserveShared(l *Limit, top Top, used, total, factor int64) {
+	headroom := (factor*(total-used) - top.Used) / (factor + 1)
+	top.Used = max(top.Used, used) // a principal is charged for every grant of a shared lock
+	r.Observe(l, top, max(1, min(total, used+headroom)+top.Used-used))
+}
+
+// Top is the largest user of a resource.
+type Top struct {
+	// Kind is a noun such as "principal" or "lock".
+	Kind, Name string
+	Used       int64
+}
+
+// Principal returns the Top for one principal.
+func Principal(name string, used int64) Top { return Top{Kind: "principal", Name: name, Used: used} }
+
+// Max returns the larger user. Ties go to the first name, so that map order does not matter.
+func (t Top) Max(other Top) Top {
+	if other.Used > t.Used || other.Used == t.Used && other.Name < t.Name {
+		return other
+	}
+	return t
+}

@@ -1,0 +1,160 @@
+package engine
+
+import (
+	"slices"
+	"strconv"
+
+	"lockstep/api/capacity"
+	"lockstep/api/lockpath"
+	"lockstep/engine/authz"
+)
+
+// CapacityView is a View with a copy of each principal's usage.
+type CapacityView struct {
+	*View
+	users  []user
+	memory int
+}
+
+// CapacityView returns what Measure needs, in time proportional to the number of principals. Like
+// View, it needs exclusive access to the engine.
+func (e *Engine) CapacityView() *CapacityView {
+	v := &CapacityView{View: e.View(), users: make([]user, 0, len(e.users)), memory: e.memory}
+	for _, u := range e.users {
+		v.users = append(v.users, *u)
+	}
+	return v
+}
+
+// Measure reports the usage of the engine's limits. It scans the state while the engine continues,
+// so that Apply does not have to track the largest lock, session and namespace.
+func (v *CapacityView) Measure(r capacity.Report) {
+	v.measurePrincipals(r)
+	v.measureBudget(r, capacity.Sessions, v.sessions.Len()-v.leases, uint64(v.limits.Sessions), func(u *user) int { return int(u.Sessions) })
+	v.measureBudget(r, capacity.Locks, v.locks.Len(), uint64(v.limits.Locks), func(u *user) int { return u.share })
+	v.measureBudget(r, capacity.MemoryBytes, v.memory, v.limits.Memory(), func(u *user) int { return u.Memory })
+	v.measureBudget(r, capacity.ValueBytes, int(v.valueBytes), uint64(v.limits.ValueBytes), func(u *user) int { return u.ValueBytes })
+	v.measureBudget(r, capacity.Policies, v.rules.Len(), MaxRules, func(u *user) int { return int(u.Rules) })
+	limiters, runs := v.recordTotals()
+	v.measureBudget(r, capacity.RateLimiters, limiters, v.limits.Limiters(), func(u *user) int { return int(u.Limiters) })
+	v.measureBudget(r, capacity.RunRecords, runs, v.limits.Runs(), func(u *user) int { return int(u.Runs) })
+	v.measureBudget(r, capacity.RateReceipts, v.rateReceipts.Len(), v.limits.RateReceipts(), func(u *user) int { return u.rateReceipts })
+	v.measureBudget(r, capacity.RateWaiters, v.rateWaiters, v.limits.RateWaiters(), func(u *user) int { return u.rateWaiters })
+	v.measureLocks(r)
+	v.measureSessions(r)
+	if v.acl != nil {
+		v.measureACL(r)
+		v.measureNamespaces(r)
+	}
+	if table := v.Routes(); table != nil {
+		table.Measure(r)
+	}
+}
+
+// measurePrincipals also refreshes the permissions that measureBudget reads.
+func (v *CapacityView) measurePrincipals(r capacity.Report) {
+	r.Observe(capacity.WaitingLeases, capacity.Top{}, int64(v.limits.WaitingLeases()))
+	for i := range v.users {
+		u := &v.users[i]
+		v.refreshPermissions(u)
+		observe := func(l *capacity.Limit, used, limit uint32) {
+			r.Observe(l, capacity.Principal(u.Principal, int64(used)), int64(limit))
+		}
+		observe(capacity.WaitingLeases, u.unclaimed, v.limits.WaitingLeases())
+		observe(capacity.SessionQuota, u.Sessions, u.quota.Sessions)
+		observe(capacity.LockQuota, u.Grants+u.Wanted+u.Leftovers, u.quota.Locks)
+		observe(capacity.WaiterQuota, u.Waiters, u.quota.Waiters)
+		observe(capacity.LimiterQuota, u.Limiters, u.quota.Limiters)
+		observe(capacity.RunQuota, u.Runs, u.quota.Runs)
+	}
+}
+
+// measureBudget reports a limit that Engine.exceeded enforces.
+func (v *CapacityView) measureBudget(r capacity.Report, l *capacity.Limit, used int, limit uint64, own func(*user) int) {
+	var top capacity.Top
+	var largestShare int64 // operators have no share
+	for i := range v.users {
+		u := &v.users[i]
+		top = top.Max(capacity.Principal(u.Principal, int64(own(u))))
+		if !u.permissions.Operator() {
+			largestShare = max(largestShare, int64(own(u)))
+		}
+	}
+	if v.acl == nil || len(v.acl.Rules) == 0 {
+		r.Observe(l, capacity.Principal(top.Name, int64(used)), int64(limit))
+		return
+	}
+	r.ObserveShared(l, capacity.Principal(top.Name, largestShare), int64(used), int64(limit-limit/reserved), shareOfAll)
+}
+
+func (v *CapacityView) measureLocks(r capacity.Report) {
+	var requests, reentries capacity.Top
+	for path, l := range v.locks.All() {
+		if n := int64(l.requests()); n > requests.Used {
+			requests = capacity.Top{Kind: "lock", Name: path, Used: n}
+		}
+		for g := range l.holders.all() {
+			if n := int64(g.count); n > reentries.Used {
+				reentries = capacity.Top{Kind: "lock", Name: path, Used: n}
+			}
+		}
+	}
+	r.Observe(capacity.LockRequests, requests, int64(v.limits.RequestsPerLock))
+	r.Observe(capacity.Reentries, reentries, MaxCount)
+}
+
+func (v *CapacityView) measureSessions(r capacity.Report) {
+	var locks, waiters capacity.Top
+	raise := func(top *capacity.Top, s *session, n int64) {
+		if n > top.Used {
+			*top = capacity.Top{Kind: "session", Name: strconv.FormatUint(uint64(s.id), 10), Used: n}
+		}
+	}
+	for _, s := range v.sessions.All() {
+		if s.lease == nil { // a lease cannot grow
+			raise(&locks, s, int64(s.grants+s.wanted))
+			raise(&waiters, s, int64(s.waiters)+int64(len(s.endedWaits)))
+		}
+	}
+	r.Observe(capacity.SessionLocks, locks, int64(v.limits.HoldingsPerSession))
+	r.Observe(capacity.SessionWaiters, waiters, int64(v.limits.WaitsPerSession))
+}
+
+func (v *CapacityView) measureACL(r capacity.Report) {
+	observe := func(l *capacity.Limit, entries int) {
+		r.Observe(l, capacity.Top{Used: int64(entries)}, authz.MaxEntries)
+	}
+	observe(capacity.ACLRules, len(v.acl.Rules))
+	observe(capacity.ACLQuotas, len(v.acl.Quotas))
+	observe(capacity.ACLRevocations, len(v.acl.Revoked))
+	observe(capacity.Passwords, len(v.acl.Passwords))
+}
+
+func (v *CapacityView) measureNamespaces(r capacity.Report) {
+	if !slices.ContainsFunc(v.acl.Quotas, func(q authz.Quota) bool { return q.Namespace != "" }) {
+		return
+	}
+	var previous string
+	visit := func(path string) {
+		if namespace := lockpath.Namespace(path); namespace != previous {
+			v.measureNamespace(r, namespace)
+			previous = namespace
+		}
+	}
+	for path := range v.locks.All() {
+		visit(path)
+	}
+	for key := range v.records.All() {
+		visit(key.Path)
+	}
+}
+
+func (v *CapacityView) measureNamespace(r capacity.Report, namespace string) {
+	observe := func(l *capacity.Limit, used int, limit uint32) {
+		r.Observe(l, capacity.Top{Kind: "namespace", Name: namespace, Used: int64(used)}, int64(limit))
+	}
+	quota, spans := v.acl.QuotaIn(namespace), authz.Spans(namespace)
+	observe(capacity.NamespaceLockQuota, v.countLocks(namespace), quota.Locks)
+	observe(capacity.NamespaceLimiterQuota, v.countRecords(limiterBudget.kinds, spans...), quota.Limiters)
+	observe(capacity.NamespaceRunQuota, v.countRecords(runBudget.kinds, spans...), quota.Runs)
+}
