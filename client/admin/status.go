@@ -82,6 +82,18 @@ type Status struct {
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout_ns,omitempty"`
 	// SplitBrain is empty unless the node sees a split brain.
 	SplitBrain []SplitBrain `json:"split_brain,omitempty"`
+	// Capacity has the usage of each limit that applies. It is empty if CountsHidden is set.
+	Capacity []Capacity `json:"capacity,omitempty"`
+}
+
+// Capacity is the usage of one limit. See "Capacity" in docs/reference.md.
+type Capacity struct {
+	Name string `json:"name"`
+	// Rejections begin when Used reaches Limit.
+	Used  uint64 `json:"used"`
+	Limit uint64 `json:"limit"`
+	// Subject is the largest user, such as "principal shop" or "lock /jobs". Only operators see it.
+	Subject string `json:"subject,omitempty"`
 }
 
 // SplitBrain says that Node does not share the history of the node that reports it. See "Split brain" in docs/repair.md.

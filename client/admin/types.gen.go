@@ -88,6 +88,15 @@ func fromSplitBrain(in *lockstepv1.SplitBrain) (out SplitBrain) {
 	return out
 }
 
+// fromCapacity translates *lockstepv1.Capacity to Capacity.
+func fromCapacity(in *lockstepv1.Capacity) (out Capacity) {
+	out.Name = in.GetName()
+	out.Used = in.GetUsed()
+	out.Limit = in.GetLimit()
+	out.Subject = in.GetSubject()
+	return out
+}
+
 // status translates *lockstepv1.Status to Status.
 func status(in *lockstepv1.Status) (out Status) {
 	out.Node = in.GetNode()
@@ -144,6 +153,12 @@ func status(in *lockstepv1.Status) (out Status) {
 		out.SplitBrain = make([]SplitBrain, len(list))
 		for i := range list {
 			out.SplitBrain[i] = fromSplitBrain(list[i])
+		}
+	}
+	if list := in.GetCapacity(); len(list) > 0 {
+		out.Capacity = make([]Capacity, len(list))
+		for i := range list {
+			out.Capacity[i] = fromCapacity(list[i])
 		}
 	}
 	finishStatus(&out, in)

@@ -52,6 +52,7 @@ func TestEachTroubleIsOneFinding(t *testing.T) {
 		"n2 is 1001 log entries behind.":     {},
 		"different versions: n1 1, n2 2.":    {Quorum: true, Version: "2"},
 		"The disk of n2 is full.":            {Quorum: true, DiskFree: new(uint64)},
+		"watches limit on n2 is 80% used":    {Quorum: true, Capacity: []*lockstepv1.Capacity{{Name: "watches", Used: 8, Limit: 10}}},
 		"n2 CANNOT WRITE BACKUPS":            {Quorum: true, Backups: &lockstepv1.ScheduledBackups{Problem: "no space"}},
 		"The certificate of node n2 expired": {Quorum: true, Certificates: &lockstepv1.Certificates{NotAfterS: 1}},
 		"Split brain: it differs.":           {Quorum: true, SplitBrain: []*lockstepv1.SplitBrain{{Detail: "it differs"}}},

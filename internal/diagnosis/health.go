@@ -23,7 +23,7 @@ const (
 	maxLag = 1000
 )
 
-// Health returns warnings about conditions that will stop a node unless an operator acts.
+// Health returns warnings about conditions that will stop a node or cause rejections unless an operator acts.
 func Health(c *lockstepv1.Cluster) (all []Warning) {
 	for _, n := range c.GetNodes() {
 		s, node := n.GetStatus(), nameOf(n)
@@ -49,7 +49,7 @@ func Health(c *lockstepv1.Cluster) (all []Warning) {
 			})
 		}
 	}
-	return slices.Concat(all, tooFar(c), versions(c))
+	return slices.Concat(all, nearLimits(c), tooFar(c), versions(c))
 }
 
 // notFollowing warns if a node does not hear the leader, or cannot keep up with it.

@@ -212,6 +212,19 @@ func TestGolden(t *testing.T) {
 			n4 := admin.MemberInfo{Member: client.Member{Node: "n4", Address: "10.0.0.4:7411"}, Joining: true, Replaces: "n1"}
 			return WriteMembers(w, f, []admin.MemberInfo{n1, n2, n3, n4})
 		}},
+		{"status_capacity", func(w io.Writer, f Format) error {
+			n1, n2 := node("n1", "follower", 97), node("n2", "leader", 98)
+			n1.Status.Capacity = []admin.Capacity{{Name: "locks", Used: 99, Limit: 100}, {Name: "watches", Used: 9, Limit: 10}}
+			n2.Status.Capacity = []admin.Capacity{
+				{Name: "locks", Used: 79, Limit: 100},
+				{Name: "memory_bytes", Used: 600 << 20, Limit: 710 << 20, Subject: "principal shop"},
+				{Name: "watches", Used: 1, Limit: 10},
+			}
+			n2.Status.DiskFree = new(uint64(5 << 30))
+			c := NewCluster([]Node{n1, n2})
+			c.AllLimits, c.Warnings = true, c.HealthWarnings()
+			return WriteStatus(w, f, c)
+		}},
 		{"status_hidden", func(w io.Writer, f Format) error {
 			n := node("n1", "leader", 98)
 			n.Status.CountsHidden, n.Status.Sessions, n.Status.Locks, n.Status.Waiters, n.Status.LastToken = true, 0, 0, 0, 0

@@ -47,6 +47,8 @@ type Cluster struct {
 	// Federation is nil unless the other clusters of a federation were asked. Problem says why such a cluster has not answered.
 	Federation *Federation `json:"federation,omitempty"`
 	Problem    string      `json:"problem,omitempty"`
+	// AllLimits selects a table row for every limit instead of a summary.
+	AllLimits bool `json:"-"`
 }
 
 // NewCluster combines the responses of the nodes.
@@ -143,6 +145,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 			p.printf("%s\n", backupState(n.Node, n.Status.Backups, time.Now()))
 		}
 	}
+	p.capacity(c)
 	p.certificates(c)
 	switch {
 	case leader != nil && leader.CountsHidden:

@@ -47,6 +47,7 @@ func writeFederation(w io.Writer, c Cluster) error {
 	var p page
 	for _, cluster := range c.All() {
 		cluster.Federation = nil
+		cluster.AllLimits = c.AllLimits
 		p.printf("# Cluster %s\n", cluster.Cluster)
 		if cluster.Problem != "" {
 			p.printf("NO ANSWER: %s\n", cluster.Problem)

@@ -46,6 +46,9 @@ func statusMessage(s *admin.Status) *lockstepv1.Status {
 	for _, d := range s.Distances {
 		m.Distances = append(m.Distances, &lockstepv1.Distance{Node: d.Node, RoundTripNs: int64(d.RoundTrip)})
 	}
+	for _, c := range s.Capacity {
+		m.Capacity = append(m.Capacity, &lockstepv1.Capacity{Name: c.Name, Used: c.Used, Limit: c.Limit, Subject: c.Subject})
+	}
 	for _, b := range s.SplitBrain {
 		m.SplitBrain = append(m.SplitBrain, &lockstepv1.SplitBrain{Kind: b.Kind, Node: b.Node, Detail: b.Detail})
 	}

@@ -40,14 +40,19 @@ replaced, it shows which nodes trust which CA, and whose certificates are still 
 warns when a disk has less than 1 GB left, when the audit log has lost records, and when nodes are
 too far apart for their timeouts, fall behind, or run different versions.
 
+It warns when a limit or quota is 80% used. --capacity lists all of them, and shows operators the
+largest user of each. See "Capacity" in docs/reference.md.
+
 If several clusters divide the paths, it covers all of them, except with --wait.`,
 		Example: `  lockstep status
+  lockstep status --capacity
   lockstep status --wait 1m && systemctl restart lockstepd
   lockstep status -o json | jq -e .quorum`,
 		Args: cli.ExactArgs(),
 	}
 	format := render.OutputFlag(cmd)
 	wait := cmd.Flags().Duration("wait", 0, "wait at most this long until all members have joined and are up to date")
+	allLimits := cmd.Flags().Bool("capacity", false, "list the usage of every limit")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *wait < 0 {
 			return cli.Usagef("lockstep status: --wait %v is negative", *wait)
@@ -83,6 +88,7 @@ If several clusters divide the paths, it covers all of them, except with --wait.
 			if own, _ := cli.CheckCertificate(conn.Locate(), time.Now()); own.Warning != "" {
 				cluster.Warnings = append(cluster.Warnings, own.Warning)
 			}
+			cluster.AllLimits = *allLimits
 			if err := render.WriteStatus(out.Stdout, *format, cluster); err != nil {
 				return err
 			}

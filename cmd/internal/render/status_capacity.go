@@ -1,0 +1,44 @@
+package render
+
+import (
+	"fmt"
+	"strings"
+
+	"lockstep/api/capacity"
+	"lockstep/internal/diagnosis"
+	"lockstep/internal/prose"
+)
+
+// capacity prints the usage of the cluster's main budgets, or of all limits. It prints nothing if
+// the caller may not see them.
+func (p *page) capacity(c Cluster) {
+	m := c.message()
+	t := newTable("CAPACITY", "USED>", "LIMIT>", "USE%>", "NODE", "LARGEST")
+	var budgets []string
+	for _, l := range capacity.All() {
+		u, node := diagnosis.Usage(m, l)
+		if u.Limit == 0 {
+			t.add(l.Name)
+			continue
+		}
+		percent := fmt.Sprintf("%d%%", int(u.Percent()))
+		t.add(l.Name, diagnosis.Amount(l, u.Used), diagnosis.Amount(l, u.Limit), percent, node, u.Subject)
+		if l.Scope == capacity.Budget {
+			budgets = append(budgets, l.Name+" "+percent)
+		}
+	}
+	if len(budgets) == 0 {
+		return
+	}
+	if !c.AllLimits {
+		p.printf("Capacity used: %s (all limits: --capacity).\n", strings.Join(budgets, ", "))
+		return
+	}
+	p.table(t)
+	p.printf("\n")
+	for _, n := range c.Nodes {
+		if n.Status != nil && n.Status.DiskFree != nil {
+			p.printf("%s has %s of free disk space.\n", n.Node, prose.Size(int64(*n.Status.DiskFree)))
+		}
+	}
+}
