@@ -247,16 +247,22 @@ groups:
           summary: 'Clients of {{ $labels.job }} use locks that they have lost'
           description: 'Requests of the kind "{{ $labels.command }}" named grants that had ended.'
           runbook: docs/repair.md#alerts
-      - alert: LockstepNearLimit
-        expr: |
-          max by (job) (lockstep_sessions) > 80e3
-          or max by (job) (lockstep_locks) > 1.6e6
-        for: 10m
+      - alert: LockstepRunFailed
+        expr: time() - max by (job, lock_namespace) (max_over_time(lockstep_last_failed_run_timestamp_seconds[1h])) < 3600
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.job }} is close to a limit'
-          description: 'At 100,000 sessions or 2,000,000 locks, the service rejects new ones.'
+          summary: 'A run-once job in {{ $labels.lock_namespace }} failed or did not finish {{ $value | humanizeDuration }} ago'
+          description: 'The run is not retried automatically. Find it with lockstep runs.'
+          runbook: docs/repair.md#alerts
+      - alert: LockstepNearLimit
+        expr: max by (job, limit) (100 * lockstep_capacity_used / lockstep_capacity_limit) >= 80
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The {{ $labels.limit }} limit of {{ $labels.job }} is {{ $value | printf "%.0f" }}% used'
+          description: 'Rejections begin at 100%. lockstep status names the largest user and the remedy.'
           runbook: docs/repair.md#alerts
       - alert: LockstepFewFileDescriptors
         expr: process_open_fds{job=~"lockstep(-.+)?"} / process_max_fds{job=~"lockstep(-.+)?"} > 0.8

@@ -376,28 +376,36 @@ tests:
         exp_samples:
           - labels: '{alertname="LockstepRejectedTokens"}'
             value: 1
-  - name: many sessions
+  - name: usage reaches 80% of a limit
     interval: 1m
     input_series:
-      - series: 'lockstep_sessions{job="lockstep",instance="n1"}'
-        values: 90000x20
+      - series: 'lockstep_capacity_used{job="lockstep",instance="n1",limit="sessions"}'
+        values: 58000x10 58200x10
+      - series: 'lockstep_capacity_limit{job="lockstep",instance="n1",limit="sessions"}'
+        values: 72656x21
     promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples:
           - labels: '{alertname="LockstepNearLimit"}'
             value: 1
-  - name: many locks
+  - name: a run fails, and the node restarts
     interval: 1m
     input_series:
-      - series: 'lockstep_locks{job="lockstep",instance="n1"}'
-        values: 1.8e6x20
+      - series: 'lockstep_last_failed_run_timestamp_seconds{job="lockstep",instance="n1",lock_namespace="/jobs"}'
+        values: 0x2
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
+        eval_time: 30m
         exp_samples:
-          - labels: '{alertname="LockstepNearLimit"}'
+          - labels: '{alertname="LockstepRunFailed"}'
             value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 61m
+        exp_samples: []
   - name: many connections
     interval: 1m
     input_series:

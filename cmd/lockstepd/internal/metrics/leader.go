@@ -27,6 +27,8 @@ type leaderMetrics struct {
 	waitsFailed, grantsEnded   *prometheus.CounterVec
 	leasesExpired              *prometheus.CounterVec
 	attemptsRejected           *prometheus.CounterVec
+	rateDecisions, runsEnded   *prometheus.CounterVec
+	lastFailedRun              *prometheus.GaugeVec
 	ignore                     ignored
 	labels                     *namespaceLabels
 	namespaces                 map[string]*namespace
@@ -71,6 +73,12 @@ func newLed(m *Metrics) leaderMetrics {
 			"grants of leases and Redis keys whose TTL ran out, except in `alerts.ignore`", namespaceLabel),
 		attemptsRejected: m.counter("lockstep_attempts_rejected_total",
 			"requests that found a lock taken and did not wait: tries, leases, Terraform and Redis", namespaceLabel),
+		rateDecisions: m.counter("lockstep_rate_limit_decisions_total",
+			"rate limit requests that were `allowed`, `denied` or `queued`; each poll of a waiter counts", namespaceLabel, "decision"),
+		runsEnded: m.counter("lockstep_runs_ended_total",
+			"run attempts that ended as `succeeded`, `failed` or `unfinished`; an outcome reported late counts again", namespaceLabel, "outcome"),
+		lastFailedRun: m.gauge("lockstep_last_failed_run_timestamp_seconds",
+			"when a run last ended as failed or unfinished under this leader, in seconds since 1970", namespaceLabel),
 		ignore:     m.ignore,
 		labels:     &namespaceLabels{named: map[string]bool{}},
 		namespaces: map[string]*namespace{},
@@ -96,6 +104,9 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 	l.batches.Observe(float64(len(a.Entry.Commands)))
 	for i, c := range a.Entry.Commands {
 		l.decided(c, a.Outcome.Results[i])
+	}
+	for i := range a.Outcome.Runs {
+		l.runChanged(&a.Outcome.Runs[i])
 	}
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
@@ -123,6 +134,8 @@ func (l *leaderMetrics) decided(c engine.Command, result engine.Result) {
 	switch r := result.(type) {
 	case *engine.Queued:
 		l.namespace(pathOf(c)).queued.Observe(float64(r.Ahead) + 1)
+	case *engine.RateDecision:
+		l.rateDecided(c.(*engine.TakePermits), r)
 	case *engine.Rejected:
 		l.rejections.of(r.Reason).Inc()
 		if r.Reason == engine.ReasonNotHolder {

@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"lockstep/api/capacity"
 	"lockstep/engine"
 	"lockstep/nodes"
 	"lockstep/nodes/group/replica"
@@ -40,7 +41,7 @@ func BenchmarkScrape(b *testing.B) {
 	m.Attach(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Ready: func() error { return nil },
 		Lag: func() serve.Lag { return serve.Lag{} }, RejectedCertificates: func() uint64 { return 0 },
-		Blocked:  func() serve.Blocked { return serve.Blocked{} },
+		Blocked: func() serve.Blocked { return serve.Blocked{} }, Capacity: func() capacity.Report { return nil },
 		DiskFree: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },
 	})
 	for b.Loop() {

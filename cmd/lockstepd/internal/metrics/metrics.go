@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"lockstep/api/capacity"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
 	"lockstep/nodes/serve"
@@ -34,6 +35,8 @@ type Deps struct {
 	// Stats returns the node's counters. Ready returns nil while the node can serve clients.
 	Stats func() nodes.Stats
 	Ready func() error
+	// Capacity returns the usage of all limits.
+	Capacity func() capacity.Report
 	// Blocked returns the waits and the grants in their way.
 	Blocked func() serve.Blocked
 	// Lag asks the leader how far the node is behind.
@@ -105,6 +108,13 @@ func (m *Metrics) describe(name string, kind Kind, help string, labels []string)
 func (m *Metrics) counter(name, help string, labels ...string) *prometheus.CounterVec {
 	m.describe(name, Counter, help, labels)
 	v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+	m.registry.MustRegister(v)
+	return v
+}
+
+func (m *Metrics) gauge(name, help string, labels ...string) *prometheus.GaugeVec {
+	m.describe(name, Gauge, help, labels)
+	v := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels)
 	m.registry.MustRegister(v)
 	return v
 }

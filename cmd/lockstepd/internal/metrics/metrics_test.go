@@ -33,6 +33,7 @@ func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
 	m.Attach(Deps{
 		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Ready: node.Ready, Lag: node.Lag, Blocked: node.Blocked,
+		Capacity:             node.Capacity,
 		RejectedCertificates: func() uint64 { return 7 },
 		DiskFree:             func() (uint64, error) { return 4 << 30, nil },
 		Certificates:         func() []Certificate { return []Certificate{{"node", time.Unix(2e9, 0)}} },
@@ -89,6 +90,8 @@ func TestMetricsOfALeader(t *testing.T) {
 			`lockstep_client_connections{route="direct"}`:                                 2,
 			`lockstep_failed_logins_total{protocol="tls"}`:                                7,
 			`lockstep_requests_total{outcome="failed",protocol="redis"}`:                  0,
+			`lockstep_capacity_used{limit="sessions"}`:                                    2,
+			`lockstep_capacity_limit{limit="sessions"}`:                                   100_000,
 			`lockstep_lag_entries`:           0,
 			`lockstep_leaderships_total`:     1,
 			`lockstep_sessions_opened_total`: 2,
@@ -161,7 +164,7 @@ func TestScrapeWithoutDisk(t *testing.T) {
 		m.Attach(Deps{
 			Stats: c.Node("n1").Stats, Ready: c.Node("n1").Ready, Certificates: func() []Certificate { return nil },
 			Lag: c.Node("n1").Lag, Blocked: c.Node("n1").Blocked, RejectedCertificates: func() uint64 { return 0 },
-			DiskFree: func() (uint64, error) { return 0, errors.New("broken") },
+			DiskFree: func() (uint64, error) { return 0, errors.New("broken") }, Capacity: c.Node("n1").Capacity,
 		})
 		w := httptest.NewRecorder()
 		m.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
@@ -251,5 +254,43 @@ func TestIgnoredLocksNeitherShowNorHideOthers(t *testing.T) {
 		assert.InDelta(t, 60, s[`lockstep_oldest_blocking_grant_seconds{lock_namespace="/shop"}`], 2)
 		assert.InDelta(t, 40, s[`lockstep_oldest_wait_seconds{lock_namespace="/shop"}`], 2)
 		assert.Zero(t, s[`lockstep_leases_expired_total{lock_namespace="/shop"}`])
+	})
+}
+
+func TestMetricsOfRunsAndRateLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodestest.Start(t, nodestest.Config{Nodes: 1})
+		defer c.Stop()
+		request := &engine.TakePermits{Limits: []engine.RateLimit{{Path: "/api/login"}}}
+		applied := &replica.Applied{Outcome: engine.Outcome{
+			Results: []engine.Result{
+				&engine.RateDecision{Allowed: true}, &engine.RateDecision{Queued: true}, &engine.RateDecision{}, &engine.RateDecision{},
+			},
+			Runs: []engine.RunChange{
+				{Run: engine.Run{Path: "/good/job", State: engine.RunRunning}},
+				{Run: engine.Run{Path: "/good/job", State: engine.RunSucceeded}},
+				{Run: engine.Run{Path: "/good/job", State: engine.RunFailed}, Deleted: true},
+				{Run: engine.Run{Path: "/bad/job", State: engine.RunFailed}},
+				{Run: engine.Run{Path: "/crashed/job", State: engine.RunUnfinished}},
+			},
+		}}
+		applied.Entry.Commands = []engine.Command{request, request, request, &engine.TakePermits{Limits: request.Limits, Withdraw: true}}
+		m, now := New(), float64(time.Now().Unix())
+		m.Led(nil, applied, 0)
+
+		s := scrape(t, m, c.Node("n1"))
+		for series, want := range map[string]float64{
+			`lockstep_rate_limit_decisions_total{decision="allowed",lock_namespace="/api"}`: 1,
+			`lockstep_rate_limit_decisions_total{decision="queued",lock_namespace="/api"}`:  1,
+			`lockstep_rate_limit_decisions_total{decision="denied",lock_namespace="/api"}`:  1,
+			`lockstep_runs_ended_total{lock_namespace="/good",outcome="succeeded"}`:         1,
+			`lockstep_runs_ended_total{lock_namespace="/bad",outcome="failed"}`:             1,
+			`lockstep_runs_ended_total{lock_namespace="/crashed",outcome="unfinished"}`:     1,
+			`lockstep_last_failed_run_timestamp_seconds{lock_namespace="/good"}`:            0,
+			`lockstep_last_failed_run_timestamp_seconds{lock_namespace="/bad"}`:             now,
+			`lockstep_last_failed_run_timestamp_seconds{lock_namespace="/crashed"}`:         now,
+		} {
+			assert.InDelta(t, want, s[series], 0, series)
+		}
 	})
 }

@@ -28,6 +28,9 @@ type namespace struct {
 	acquired, held, queued   prometheus.Observer
 	grantsEnded, waitsFailed counts[engine.EndReason]
 	leasesExpired            prometheus.Counter
+	rateDecisions            counts[string]
+	runsEnded                counts[engine.RunState]
+	label                    string
 }
 
 // namespaceLabels has the namespaces that have a label of their own. It is safe for concurrent use.
@@ -87,8 +90,13 @@ func (l *leaderMetrics) newNamespace(name string) *namespace {
 		waitsFailed: countsOf(l.waitsFailed.MustCurryWith(own), label[engine.EndReason]),
 		acquired:    l.acquired.WithLabelValues(name), held: l.held.WithLabelValues(name), queued: l.queued.WithLabelValues(name),
 		leasesExpired: l.leasesExpired.WithLabelValues(name),
+		rateDecisions: countsOf(l.rateDecisions.MustCurryWith(own), func(decision string) string { return decision }),
+		runsEnded:     countsOf(l.runsEnded.MustCurryWith(own), label[engine.RunState]),
+		label:         name,
 	}
-	// Prometheus misses the first increase of a series that did not exist, and alerts need these two.
+	// Prometheus misses the first increase of a series that did not exist, and alerts need these.
+	n.runsEnded.of(engine.RunFailed)
+	n.runsEnded.of(engine.RunUnfinished)
 	n.grantsEnded.of(engine.EndSessionExpired)
 	n.waitsFailed.of(engine.EndWaitTimedOut)
 	l.attemptsRejected.WithLabelValues(name) // the dashboard adds it to other series

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lockstep/api/capacity"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
 	"lockstep/nodes/serve"
@@ -16,10 +17,11 @@ import (
 
 // reading is what one scrape has read from the node.
 type reading struct {
-	deps  Deps
-	stats nodes.Stats
-	ready bool
-	lag   serve.Lag
+	deps     Deps
+	stats    nodes.Stats
+	ready    bool
+	lag      serve.Lag
+	capacity capacity.Report
 	// waits and grants have the oldest ones by namespace.
 	waits, grants map[string]time.Duration
 	// failedLogins has a count for each value of the label.
@@ -61,7 +63,6 @@ func (r *reading) report(metric declare) {
 		float64(s.FailedValidations))
 	counter("lockstep_audit_lost_total",
 		"audit records that this node dropped, because they arrived too fast or could not be written", float64(s.AuditLost))
-	gauge("lockstep_watches", "open watches on this node", float64(s.Watches.Watches))
 	counter("lockstep_watches_dropped_total", "watches that this node ended because their clients read too slowly", float64(s.Watches.TooSlow))
 	counter("lockstep_log_written_bytes_total", "bytes of entries written to the log on disk", float64(s.Raft.LogBytes))
 	counter("lockstep_snapshots_received_total", "snapshots that this node received because it was far behind", float64(s.Raft.Installs))
@@ -93,16 +94,24 @@ func (r *reading) report(metric declare) {
 	for code, n := range s.Peers.Rejected {
 		rejected(float64(n), strings.ToLower(strings.TrimPrefix(code.String(), "CODE_")))
 	}
-	used := metric("lockstep_client_usage", Gauge, "what clients use at this node, as a number or in bytes; see [limits](#limits)", "kind")
 	limited := metric("lockstep_client_limited_total", Counter, "times that a client exceeded its principal's share", "kind")
 	for kind, usage := range s.Peers.Used {
-		used(float64(usage.Used), kind.Label())
 		limited(float64(usage.Rejected), kind.Label())
 	}
+	r.reportCapacity(metric)
 	r.reportBlocked(metric)
 	r.reportCredentials(metric)
 	r.reportBackups(metric)
 	r.reportRoutes(metric)
+}
+
+func (r *reading) reportCapacity(metric declare) {
+	used := metric("lockstep_capacity_used", Gauge, "usage of a limit, as a count or in bytes; see [capacity](#capacity)", "limit")
+	limit := metric("lockstep_capacity_limit", Gauge, "value of `lockstep_capacity_used` at which rejections begin", "limit")
+	for l, u := range r.capacity {
+		used(float64(u.Used), l.Name)
+		limit(float64(u.Limit), l.Name)
+	}
 }
 
 func (r *reading) reportBlocked(metric declare) {
@@ -176,7 +185,7 @@ func (s *snapshot) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (s *snapshot) Collect(to chan<- prometheus.Metric) {
 	deps := s.metrics.deps
-	r := reading{deps: deps, lag: deps.Lag(), stats: deps.Stats(), ready: deps.Ready() == nil}
+	r := reading{deps: deps, lag: deps.Lag(), stats: deps.Stats(), ready: deps.Ready() == nil, capacity: deps.Capacity()}
 	blocked, labels := deps.Blocked(), s.metrics.led.labels
 	r.waits, r.grants = labels.oldest(blocked.Waits, s.metrics.ignore), labels.oldest(blocked.Grants, s.metrics.ignore)
 	r.failedLogins = map[string]uint64{"tls": deps.RejectedCertificates()}

@@ -1,0 +1,34 @@
+package metrics
+
+import (
+	"time"
+
+	"lockstep/engine"
+)
+
+// rateDecided counts a rate limit decision, in the namespace of the request's first limit.
+func (l *leaderMetrics) rateDecided(c *engine.TakePermits, d *engine.RateDecision) {
+	if c.Withdraw {
+		return
+	}
+	decision := "denied"
+	if d.Allowed {
+		decision = "allowed"
+	} else if d.Queued {
+		decision = "queued"
+	}
+	l.namespace(c.Limits[0].Path).rateDecisions.of(decision).Inc()
+}
+
+// runChanged counts a run that has ended. The alert uses a timestamp, because Prometheus misses a
+// counter's increase before its first scrape, and a daily job may fail only once.
+func (l *leaderMetrics) runChanged(run *engine.RunChange) {
+	if run.Deleted || run.State == engine.RunRunning {
+		return
+	}
+	n := l.namespace(run.Path)
+	n.runsEnded.of(run.State).Inc()
+	if run.State != engine.RunSucceeded {
+		l.lastFailedRun.WithLabelValues(n.label).Set(float64(time.Now().Unix()))
+	}
+}

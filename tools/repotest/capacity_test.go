@@ -1,0 +1,168 @@
+package repotest
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"go/types"
+	"maps"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/api/capacity"
+)
+
+// limitChecks maps each place that enforces a limit to its entries in package capacity. A nil value
+// needs a comment that explains why there is no usage to report.
+var limitChecks = map[string][]*capacity.Limit{
+	"limitSessions":     {capacity.Sessions},
+	"limitLocks":        {capacity.Locks},
+	"limitMemory":       {capacity.MemoryBytes},
+	"limitValues":       {capacity.ValueBytes},
+	"limitRules":        {capacity.Policies},
+	"limitLimiters":     {capacity.RateLimiters},
+	"limitRuns":         {capacity.RunRecords},
+	"b.name":            {capacity.RateLimiters, capacity.RunRecords},
+	"limitRateReceipts": {capacity.RateReceipts},
+	"limitRateWaiters":  {capacity.RateWaiters},
+	"limitRequests":     {capacity.LockRequests},
+	"limitHoldings":     {capacity.SessionLocks},
+	"limitWaits":        {capacity.SessionWaiters},
+	"limitLeases":       {capacity.WaitingLeases},
+	"limitCount":        {capacity.Reentries},
+	"limitPlaces":       nil, // the size of one request
+	"limitPriority":     nil, // a field of one request
+	"limitValued":       nil, // the work of one request
+	"limitAtOnce":       nil, // resets with each log entry
+
+	`"sessions of this principal"`:                 {capacity.SessionQuota},
+	`"locks held or waited for by this principal"`: {capacity.LockQuota},
+	`"waiting requests of this principal"`:         {capacity.WaiterQuota},
+	`"locks in use in " + namespace`:               {capacity.NamespaceLockQuota},
+	`b.name + " of this principal"`:                {capacity.LimiterQuota, capacity.RunQuota},
+	`b.name + " in " + namespace`:                  {capacity.NamespaceLimiterQuota, capacity.NamespaceRunQuota},
+
+	"peers.Admit":      {capacity.Connections},
+	"peers.rejectFull": {capacity.Connections, capacity.Streams},
+	"propose.submit":   {capacity.Commands},
+	"serve.problem":    {capacity.Commands, capacity.QuorumChecks},
+	"serve.overQuota":  {capacity.RequestQuota},
+	"tcp.keep":         {capacity.TCPSockets, capacity.RedisSockets},
+	"watch.enter":      {capacity.Watches, capacity.WatchQuota},
+	"watch.start":      {capacity.StreamWatches},
+	"serve.exhausted": {
+		capacity.Relays, capacity.Bindings, capacity.RequestBytes, capacity.ResponseBytes, capacity.Reads, capacity.Searches,
+	},
+
+	"attempts.add":           nil, // drops statistics, not requests
+	"audit.fits":             nil, // drops records; see lockstep_audit_lost_total
+	"authn.BeginHandshake":   nil, // paces handshakes
+	"authn.mayBegin":         nil, // paces handshakes
+	"httpapi.retryableLimit": nil, // translates an engine rejection
+	"peerrpc.respond":        nil, // flow control
+	"quic.change":            nil, // flow control
+	"quic.grow":              nil, // flow control
+	"tcp.change":             nil, // flow control
+	"serve.errShed":          nil, // a timeout
+	"serve.backup":           nil, // one at a time
+	"serve.sendReport":       nil, // one at a time
+}
+
+func TestEveryLimitHasACapacityEntry(t *testing.T) {
+	chdirToRoot(t)
+	checks, measured := map[string]bool{}, map[string]bool{}
+	var defined []string
+	server := regexp.MustCompile(`^(api|engine|gateway|nodes|transport)/`)
+	forEachGoFile(t, func(fset *token.FileSet, file *ast.File) {
+		name := fset.Position(file.Pos()).Filename
+		if !server.MatchString(name) || strings.HasSuffix(name, "_test.go") {
+			return
+		}
+		var function string // or the error variable
+		for node := range ast.Preorder(file) {
+			switch n := node.(type) {
+			case *ast.FuncDecl:
+				function = n.Name.Name
+			case *ast.ValueSpec:
+				if first := n.Names[0].Name; strings.HasPrefix(first, "err") && len(n.Values) > 0 {
+					function = first
+				} else if name == "engine/reject.go" && strings.HasPrefix(first, "limit") {
+					checks[first] = true
+				}
+				if path.Dir(name) == "api/capacity" && len(n.Values) == 1 && strings.HasPrefix(types.ExprString(n.Values[0]), "define(") {
+					defined = append(defined, "capacity."+n.Names[0].Name)
+				}
+			case *ast.SelectorExpr:
+				measured[types.ExprString(n)] = true
+			}
+			if limit := engineLimit(node); limit != "" && function != "exceeded" {
+				checks[limit] = true
+			} else if enforcesNodeLimit(node) {
+				checks[path.Base(path.Dir(name))+"."+function] = true
+			}
+		}
+	})
+	assert.ElementsMatch(t, slices.Sorted(maps.Keys(checks)), slices.Sorted(maps.Keys(limitChecks)),
+		"define each new limit in api/capacity, measure it, and add it to limitChecks")
+	require.Len(t, defined, len(capacity.All()))
+	for _, limit := range defined {
+		assert.True(t, measured[limit], "%s is never measured", limit)
+	}
+}
+
+// engineLimit returns the limit that a call to one of the engine's rejection methods names, or "".
+func engineLimit(node ast.Node) string {
+	if call, ok := node.(*ast.CallExpr); ok {
+		switch types.ExprString(call.Fun) {
+		case "e.exhausted":
+			return types.ExprString(call.Args[0])
+		case "e.exceeded", "e.quotaReached":
+			return types.ExprString(call.Args[1])
+		}
+	}
+	return ""
+}
+
+var nodeLimitCheck = regexp.MustCompile(`\.Fits(Operator)?$|Code_CODE_RESOURCE_EXHAUSTED$|WatchEnded_REASON_QUOTA$`)
+
+// enforcesNodeLimit reports whether code checks a fair share, or builds a capacity error.
+func enforcesNodeLimit(node ast.Node) bool {
+	matches := func(e ast.Expr) bool {
+		_, isName := e.(*ast.SelectorExpr)
+		return isName && nodeLimitCheck.MatchString(types.ExprString(e))
+	}
+	switch n := node.(type) {
+	case *ast.CallExpr:
+		return matches(n.Fun) || slices.ContainsFunc(n.Args, matches)
+	case *ast.KeyValueExpr:
+		return matches(n.Value)
+	}
+	return false
+}
+
+func TestCapacityIsDocumented(t *testing.T) {
+	chdirToRoot(t)
+	var table strings.Builder
+	for _, l := range capacity.All() {
+		scope := "cluster"
+		if l.Scope == capacity.Node {
+			scope = "node"
+		}
+		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", l.Name, scope, l.Description, l.Remedy)
+	}
+	for file, want := range map[string]string{
+		"docs/reference.md":                table.String(),
+		"packaging/prometheus/alerts.yaml": fmt.Sprintf("lockstep_capacity_limit) >= %d\n", capacity.WarnPercent),
+	} {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		assert.True(t, strings.Contains(string(text), want), "%s must contain:\n%s", file, want)
+	}
+}
