@@ -75,6 +75,16 @@ func everyCommand() []Command {
 		&Drain{Request: r, Range: rangeOf("/a@16+8"), To: "b", Number: 5, For: 1},
 		&TransferRange{Request: r, Number: 5, Digest: 6},
 		&CopyValues{Request: r, Range: rangeOf("/a"), Number: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}}},
+		&TakePermits{Principal: "p", RequestHash: [32]byte{7}, Wait: WaitForever, Withdraw: true, Limits: []RateLimit{
+			{Path: "/a", Key: "k", Rate: 2, Period: time.Second, Burst: 4, Cost: 3},
+		}},
+		&ResetLimiter{Principal: "p", RequestHash: [32]byte{8}, Path: "/a", Key: "k"},
+		&StartRun{Principal: "p", Path: "/a", ID: "i", Token: 1, NonceHash: "n", Host: "h", StartTime: "t", Retry: true, RetentionMs: 5},
+		&FinishRun{Principal: "p", Path: "/a", ID: "i", NonceHash: "n", Outcome: RunFailed},
+		&DeleteRun{Principal: "p", Path: "/a", ID: "i", Token: 1},
+		&CopyValues{Request: r, Range: rangeOf("/a"), Values: []CopiedValue{
+			{Kind: RecordLimiter, Path: "/a", ID: "k", Bucket: &Bucket{Rate: 2, Period: time.Second, Used: 3, Fraction: 4}},
+		}},
 	}
 }
 
@@ -104,7 +114,7 @@ func TestBatchFormatIsPinned(t *testing.T) {
 			Request: Request{Session: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
 		},
 	}})
-	assert.Equal(t, "\x06\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
+	assert.Equal(t, "\x07\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
 }
 
 func TestCommandFormatsArePinned(t *testing.T) {
@@ -129,13 +139,13 @@ func TestCommandFormatsArePinned(t *testing.T) {
 		"10808080808020ac02c80180808080208101042f612f6280808080808080020100",
 		"10808080808020ac02c80180808080208101042f612f62070017746865206465706c6f796d656e7420697320737475636b",
 		"11808080808020ac02c801808080802081018080808080808002",
-		"15808080808020ac02c801808080802081010001026f2a012f1001012a0001020304f40300020170008080808020017102316600808080808080800201",
+		"15808080808020ac02c801808080802081010001026f2a012f1001012a0001020304f403000000020170008080808020017102316600808080808080800201",
 		"1804000000000000000000000000000000000000000000000000000000000000000170016c0168016b022f6205000001022f61030000010780e0ba84bf030201760109",
 		"18050000000000000000000000000000000000000000000000000000000000000000000000022f700602030000000000000000",
 		"1905000000000000000000000000000000000000000000000000000000000000000170022f700380e0ba84bf038080808080808080800107",
 		"1a05000000000000000000000000000000000000000000000000000000000000000170022f700300",
 		"160301",
-		"15808080808020ac02c80180808080208101000001012a0000000000f403ac02000000",
+		"15808080808020ac02c80180808080208101000001012a0000000000f403ac020000000000",
 		"17808080808020ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
 		"1b06000000000000000000000000000000000000000000000000000000000000000170016c016802022f6103080001017680e0ba84bf0301022f620000010000000001",
 		"1c01660161",
@@ -145,7 +155,13 @@ func TestCommandFormatsArePinned(t *testing.T) {
 		"20808080808020ac02c80180808080208101022f61",
 		"21808080808020ac02c80180808080208101022f61100801620502",
 		"22808080808020ac02c801808080802081010506",
-		"23808080808020ac02c80180808080208101022f6100000501022f610176040170",
+		"23808080808020ac02c80180808080208101022f6100000501022f61017604017000000000000000",
+		"240170070000000000000000000000000000000000000000000000000000000000000001022f61016b0280a8d6b90704030101",
+		"2501700800000000000000000000000000000000000000000000000000000000000000022f61016b",
+		"260170022f61016901016e01680174010005",
+		"270170022f610169016e03",
+		"280170022f6101690100",
+		"23808080808020ac02c80180808080208101022f6100000001022f6100000001016b010280a8d6b907030400000000",
 	}
 	for i, c := range everyCommand() {
 		head, data := AppendBatch(nil, Batch{}), AppendBatch(nil, Batch{Commands: []Command{c}})
@@ -165,18 +181,18 @@ func TestDecodeBatchRejectsDamage(t *testing.T) {
 		want error
 	}{
 		{"nothing", "", ErrCorrupt},
-		{"newer version", "\x07\x00\x00", ErrVersion},
+		{"newer version", "\x08\x00\x00", ErrVersion},
 		{"obsolete version", "\x04\x00\x01\x02\x01", ErrObsolete},
-		{"newer command", "\x06\x00\x01\x63\x00", ErrVersion},
-		{"bytes after the end", "\x06\x00\x00\x00", ErrCorrupt},
-		{"long form of a number", "\x06\x80\x00\x00", ErrCorrupt},
-		{"overflowing number", "\x06" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
-		{"time beyond the end of time", "\x06\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
-		{"more commands than bytes", "\x06\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
-		{"text longer than the bytes", "\x06\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
-		{"hash cut short", "\x06\x00\x01\x03\x01\x02", ErrCorrupt},
-		{"too many commands", "\x06\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
-		{"event number of more than 32 bits", "\x06\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
+		{"newer command", "\x07\x00\x01\x63\x00", ErrVersion},
+		{"bytes after the end", "\x07\x00\x00\x00", ErrCorrupt},
+		{"long form of a number", "\x07\x80\x00\x00", ErrCorrupt},
+		{"overflowing number", "\x07" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
+		{"time beyond the end of time", "\x07\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
+		{"more commands than bytes", "\x07\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
+		{"text longer than the bytes", "\x07\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
+		{"hash cut short", "\x07\x00\x01\x03\x01\x02", ErrCorrupt},
+		{"too many commands", "\x07\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
+		{"event number of more than 32 bits", "\x07\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := DecodeBatch([]byte(c.data))
@@ -237,6 +253,8 @@ func FuzzPoison(f *testing.F) {
 	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: leaseCommands()}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: append(keyCommands(2), keyCommands(2)...)}), uint16(0))
 	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: keyCommands(2)}), uint16(2))
+	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: recordCommands("")}), uint16(2))
+	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: recordCommands("")}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: []Command{
 		&Release{Request: Request{Session: 1, Sequence: 2}, Owner: 1, Path: "/a", Token: 1},
 		&ExpireSession{Term: 1, Session: 2},

@@ -69,6 +69,13 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		change(&c)
 		l.line.lockDelays.Replace(e.generation, since, c)
 	}
+	// keyed replaces the state by that of withRecords, and returns one of its records.
+	keyed := func(e *Engine, key RecordKey) *keyedRecord {
+		*e = *withRecords()
+		r, _ := e.records.Get(key)
+		return e.touchRecord(r)
+	}
+	limiterKey := RecordKey{Kind: RecordLimiter, Path: "/a"}
 	// leased replaces the state by that of withLeases, and returns one of its leases.
 	leased := func(e *Engine, n int) *session {
 		*e = *withLeases()
@@ -255,6 +262,12 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"UsersAreCharged", "more than there is", func(e *Engine) { e.charge(e.users["p"], 1, 0) }},
 		{"UsersAreCharged", "memory of nobody", func(e *Engine) { e.charge(nil, 0, 1) }},
 		{"UsersAreCharged", "a principal without anything", func(e *Engine) { e.userOf("idle") }},
+		{"RecordsWellFormed", "a limiter that never expires", func(e *Engine) { e.setExpiry(keyed(e, limiterKey), 0) }},
+		{"RecordsWellFormed", "a rate of zero", func(e *Engine) { keyed(e, limiterKey).bucket.Rate = 0 }},
+		{"RecordsWellFormed", "a floor that is no time", func(e *Engine) { keyed(e, RecordKey{Kind: RecordFloor, Path: "/a"}).floor = "x" }},
+		{"RunsHoldTheirLock", "two runs at once", func(e *Engine) { keyed(e, runKey("/a", minuteID(3))).run.State = RunRunning }},
+		{"ReceiptsWellFormed", "a future rate limit receipt", func(e *Engine) { e.keepRateReceipt(rateReceipt{at: MaxLogTime}) }},
+		{"UsersAreCharged", "another principal's waiter", func(e *Engine) { keyed(e, limiterKey).waiters[0].principal = "q" }},
 		{"RoutesWellFormed", "a drain in an unconfirmed cluster", func(e *Engine) {
 			e.requireRoutes(&RequireRoutes{"f", "c"})
 			e.putDrain(Draining{Range: rangeOf("/a"), To: "c", Number: 1})

@@ -108,6 +108,9 @@ func (w *world) command(t *rapid.T) Command {
 	if pick(t, 14, "keys") == 5 {
 		return w.keysOne(t)
 	}
+	if pick(t, 8, "record") == 4 {
+		return w.recordOne(t)
+	}
 	if pick(t, 9, "other") == 0 {
 		return w.otherOne(t)
 	}

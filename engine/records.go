@@ -178,8 +178,14 @@ type recordBudget struct {
 }
 
 var (
-	limiterBudget = recordBudget{limitLimiters, []RecordKind{RecordLimiter}, Limits.Limiters, func(q authz.Quota) uint32 { return q.Limiters }}
-	runBudget     = recordBudget{limitRuns, []RecordKind{RecordRun, RecordFloor}, Limits.Runs, func(q authz.Quota) uint32 { return q.Runs }}
+	limiterBudget = recordBudget{
+		name: limitLimiters, kinds: []RecordKind{RecordLimiter},
+		limit: Limits.Limiters, quota: func(q authz.Quota) uint32 { return q.Limiters },
+	}
+	runBudget = recordBudget{
+		name: limitRuns, kinds: []RecordKind{RecordRun, RecordFloor},
+		limit: Limits.Runs, quota: func(q authz.Quota) uint32 { return q.Runs },
+	}
 )
 
 // checkRecordCapacity rejects new records, one for each path, that would exceed a limit or a quota.

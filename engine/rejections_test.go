@@ -163,6 +163,24 @@ var rejections = []struct {
 	},
 	{"to replace a key for which others wait", "keys k /x:put; acquire a /x wait=forever; keys l /x:put", nil, ReasonHeld},
 	{"to extend or replace a key that is being revoked", "keys k /x:put; revoke a /x token=1; keys l /x:put", nil, ReasonRevoked},
+	{"a rate of zero", "take r /x rate=0", nil, ReasonInvalid},
+	{"more permits than a rate limit's burst", "take r /x rate=5 cost=6", nil, ReasonInvalid},
+	{"the same rate limiter twice in one request", "take r /x /x", nil, ReasonInvalid},
+	{"too many rate limiters", "limit locks=1; take r /1 /2 /3 /4 /5", nil, ReasonResourceExhausted},
+	{"to start a run with another principal's grant", "acquire b /x; start-run a /x v1", nil, ReasonNotHolder},
+	{"to start a run with a shared grant", "acquire a /x shared; start-run a /x v1", nil, ReasonNotExclusive},
+	{"to start a run with a grant that is being revoked", "acquire a /x; revoke b /x token=1; start-run a /x v1", nil, ReasonRevoked},
+	{"to start a run ID again", running + "start-run a /x v1 nonce=2", nil, ReasonAlreadyRun},
+	{"to start a run while another one is running", running + "start-run a /x v2", nil, ReasonRunActive},
+	{"to delete a running run", running + "delete-run a /x v1", nil, ReasonRunActive},
+	{"to finish another caller's run", running + "finish-run a /x v1 nonce=2", nil, ReasonRunUnknown},
+	{"a new run ID at the quota", running + "finish-run a /x v1; acl a /:quota:runs-1; start-run a /x v2", nil, ReasonQuota},
+	{
+		"a scheduled time that the job has forgotten",
+		"acquire a /x; start-run a /x 2030-01-01T00:00:00Z retention=1s; end a; at 1s; " +
+			"acquire b /x; start-run b /x 2030-01-01T00:00:00Z token=2", nil, ReasonRunTooOld,
+	},
+	{"to spread a namespace that has run records", running + "end a; init-routes b; spread b /x", nil, ReasonRoutes},
 	{"a decision of a former leader", "expire a term=7", nil, ReasonStaleTerm},
 	{"a path of another cluster", draining + "give a number=1; acquire b /x", nil, ReasonMoved},
 	{"a path that is about to move", draining + "acquire b /x", nil, ReasonMoving},
@@ -179,6 +197,8 @@ var rejections = []struct {
 }
 
 const draining = "init-routes a; cluster a east; drain a /x to=east; "
+
+const running = "acquire a /x; start-run a /x v1; "
 
 const rejectionsPage = "../docs/rejections.md"
 

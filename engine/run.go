@@ -110,7 +110,8 @@ func (r *Run) check() string {
 		return fmt.Sprintf("the retention is %d ms: want at most 10 years, or 0 for no limit", r.RetentionMs)
 	}
 	return firstOf(
-		checkRun(r.Principal, r.Path, r.ID), checkSome("token", r.Token > 0), checkSome("state", r.State >= RunRunning && r.State <= RunUnfinished),
+		checkRun(r.Principal, r.Path, r.ID), checkSome("token", r.Token > 0),
+		checkSome("state", r.State >= RunRunning && r.State <= RunUnfinished),
 		checkText("host", r.Host, MaxHostBytes), checkText("start time", r.StartTime, len(time.RFC3339Nano)),
 	)
 }

@@ -160,6 +160,10 @@ func (s *scenario) command(w words) Command {
 		return s.lease(w)
 	case "keys":
 		return s.keys(w)
+	case "take", "reset":
+		return s.rateLimit(w)
+	case "start-run", "finish-run", "delete-run":
+		return s.run(w)
 	case "cancel":
 		return &Cancel{Request: s.header(w), Target: w.number("target", 0)}
 	case "rules":
@@ -295,6 +299,13 @@ func (s *scenario) apply(commands ...Command) string {
 	for _, ev := range out.Events {
 		fmt.Fprintf(&b, "  %v\n", ev)
 	}
+	for _, change := range out.Runs {
+		if change.Deleted {
+			fmt.Fprintf(&b, "  deleted %s %s\n", change.Path, change.ID)
+		} else if change.State == RunUnfinished {
+			fmt.Fprintf(&b, "  %v\n", change.Run)
+		}
+	}
 	return b.String()
 }
 
@@ -389,6 +400,10 @@ func (s *scenario) read(w words) (string, bool) {
 		}
 	case "counts":
 		fmt.Fprintf(&b, "%+v last token %d\n", e.Counts(), e.LastToken())
+	case "runs":
+		for run := range e.View().For(w.name(1)).Runs("/", "", "") {
+			fmt.Fprintln(&b, run)
+		}
 	case "usage":
 		printUsage(&b, e)
 	case "left":

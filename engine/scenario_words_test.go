@@ -103,11 +103,11 @@ func quota(t *testing.T, principal, bounds string) authz.Quota {
 	w := parse(t, strings.NewReplacer(",", " ", "-", "=").Replace(bounds))
 	bound := func(name string) uint32 { return uint32(w.number(name, 0)) }
 	if strings.HasPrefix(principal, "/") {
-		return authz.Quota{Namespace: principal, Locks: bound("locks")}
+		return authz.Quota{Namespace: principal, Locks: bound("locks"), Limiters: bound("limiters"), Runs: bound("runs")}
 	}
 	return authz.Quota{
 		Principal: principal, Sessions: bound("sessions"), Locks: bound("locks"), Waiters: bound("waiters"),
-		Watches: bound("watches"), Requests: bound("requests"), PriorityBelow: bound("below"),
+		Watches: bound("watches"), Requests: bound("requests"), PriorityBelow: bound("below"), Limiters: bound("limiters"), Runs: bound("runs"),
 	}
 }
 

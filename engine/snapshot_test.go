@@ -308,6 +308,8 @@ func reseal(data []byte) []byte {
 	read(seedWaiter, counts.waiters)
 	read(seedPendingCheck, counts.pendingChecks)
 	read(seedReceipt, counts.receipts)
+	read(seedKeyed, counts.keyed)
+	read(seedRateReceipt, counts.rateReceipts)
 	out := binary.LittleEndian.AppendUint64(bytes.Clone(body), digest)
 	return binary.LittleEndian.AppendUint32(out, crc32.Checksum(out, castagnoli))
 }
@@ -352,6 +354,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(snapshot(f, governed(f)))
 	f.Add(snapshot(f, withLeases()))
 	f.Add(snapshot(f, withKeys()))
+	f.Add(snapshot(f, withRecords()))
 	f.Add(snapshot(f, withSources()))
 	f.Add(snapshot(f, raised(f, governed(f))))
 	f.Fuzz(func(t *testing.T, data []byte) {

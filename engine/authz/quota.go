@@ -15,8 +15,7 @@ import (
 // So it also counts values, lock delays, and persistent locks whose session has ended.
 type Quota struct {
 	Principal string
-	// Namespace is a first path segment such as "/orders", or "/" for every namespace without a quota of
-	// its own.
+	// Namespace is a first path segment such as "/orders", or "/" for the defaults of all namespaces.
 	Namespace string
 	// Sessions, Locks and Waiters bound the open sessions of a principal, the locks that they hold, wait for
 	// or have left behind, and the requests that wait.

@@ -1,0 +1,151 @@
+package engine
+
+import (
+	"bytes"
+	"fmt"
+	"math/big"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+)
+
+// takeOf returns request n for one permit per second.
+func takeOf(n int, path string, wait Waiting) *TakePermits {
+	return &TakePermits{
+		Principal: "p", RequestHash: hashOf(n), Wait: wait, Limits: []RateLimit{{Path: path, Rate: 1, Period: time.Second, Burst: 1, Cost: 1}},
+	}
+}
+
+func minuteID(n int) string { return time.Unix(int64(n)*60, 0).UTC().Format(time.RFC3339) }
+
+// recordCommands creates every kind of keyed record, given an exclusive grant on /a with token 1.
+func recordCommands(principal string) []Command {
+	commands := []Command{takeOf(1, "/a", NoWait), takeOf(2, "/a", WaitForever)}
+	for i := range 4 {
+		commands = append(commands,
+			&StartRun{Principal: principal, Path: "/a", ID: minuteID(i), Token: 1, RetentionMs: 60_000},
+			&FinishRun{Principal: principal, Path: "/a", ID: minuteID(i), Outcome: RunFailed})
+	}
+	return append(commands, &StartRun{Principal: principal, Path: "/a", ID: "name", Token: 1})
+}
+
+func withRecords() *Engine {
+	e := New(Config{Epoch: 1, Limits: smallLimits()})
+	commands := []Command{openOf(1), &Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive}}
+	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: append(commands, recordCommands("p")...)}})
+	return e
+}
+
+// recordOne generates a command for a rate limit or a run.
+func (w *world) recordOne(t *rapid.T) Command {
+	path, id := oneOf(t, propPaths, "path"), oneOf(t, []string{minuteID(2), minuteID(1), "name", minuteID(3)}, "run")
+	runs := slices.Collect(w.known.View().Unfiltered().Runs("/", "", ""))
+	grants := slices.DeleteFunc(w.grants(), func(g Grant) bool { return g.Mode != Exclusive })
+	switch kind := pick(t, 10, "record command"); {
+	case kind < 4 && len(grants) > 0:
+		g := oneOf(t, grants, "grant")
+		return &StartRun{
+			Principal: "p", Path: g.Path, ID: id, Token: g.Token, NonceHash: fmt.Sprint(g.Token),
+			Retry: kind == 1, Rerun: kind == 2, RetentionMs: oneOf(t, []uint64{1000, 0, 20_000}, "retention"),
+		}
+	case kind < 6 && len(runs) > 0:
+		r, outcome := oneOf(t, runs, "run"), oneOf(t, []RunState{RunSucceeded, RunFailed}, "outcome")
+		return &FinishRun{Principal: "p", Path: r.Path, ID: r.ID, NonceHash: fmt.Sprint(r.Token), Outcome: outcome}
+	case kind < 7 && len(runs) > 0:
+		r := oneOf(t, runs, "run")
+		return &DeleteRun{Principal: "p", Path: r.Path, ID: r.ID, Token: r.Token + Token(pick(t, 2, "wrong"))}
+	case kind == 7:
+		return &ResetLimiter{Principal: "q", RequestHash: hashOf(len(w.sent)), Path: path}
+	}
+	c := takeOf(len(w.sent), path, oneOf(t, []Waiting{WaitForever, NoWait}, "wait"))
+	c.Principal = oneOf(t, []string{"p", "q"}, "principal")
+	c.Limits[0].Period = 5 * w.span(t)
+	if pick(t, 3, "several") == 0 {
+		c.Limits = append(c.Limits, RateLimit{Path: "/c", Key: "k", Rate: 3, Period: time.Minute, Burst: 3, Cost: 2})
+	}
+	return c
+}
+
+func TestProp_BucketMatchesRationalArithmetic(t *testing.T) {
+	ratio := func(n uint64, d time.Duration) *big.Rat { return big.NewRat(int64(n), int64(d)) }
+	exact := func(b Bucket) *big.Rat { return new(big.Rat).Add(ratio(b.Used, 1), ratio(b.Fraction, b.Period)) }
+	rates := rapid.Uint64Range(1, MaxRate)
+	periods := rapid.Map(rapid.Int64Range(int64(MinPeriod), int64(MaxPeriod)), func(n int64) time.Duration { return time.Duration(n) })
+	rapid.Check(t, func(t *rapid.T) {
+		b := Bucket{Rate: rates.Draw(t, "rate"), Period: periods.Draw(t, "period"), Used: rates.Draw(t, "used") - 1}
+		b.Fraction = rapid.Uint64Range(0, uint64(b.Period)-1).Draw(t, "fraction")
+
+		elapsed := rapid.Uint64Range(0, uint64(MaxLogTime)).Draw(t, "elapsed")
+		want := new(big.Rat).Sub(exact(b), new(big.Rat).Mul(ratio(b.Rate, b.Period), ratio(elapsed, 1)))
+		if want.Sign() < 0 {
+			want.SetInt64(0)
+		}
+		require.Zero(t, want.Cmp(exact(b.after(time.Duration(elapsed)))))
+
+		burst := rates.Draw(t, "burst")
+		cost := rapid.Uint64Range(1, burst).Draw(t, "cost")
+		if wait := b.timeFor(cost, burst); wait > 0 && wait <= MaxPeriod {
+			require.LessOrEqual(t, b.after(wait).inUse()+cost, burst, "the wait suffices")
+			require.Greater(t, b.after(wait-1).inUse()+cost, burst, "no shorter wait does")
+		}
+
+		changed := b.withRate(rates.Draw(t, "new rate"), periods.Draw(t, "new period"))
+		added := new(big.Rat).Sub(exact(changed), exact(b))
+		require.True(t, added.Sign() >= 0 && added.Cmp(ratio(1, changed.Period)) < 0, "rounding added %v", added)
+		require.Empty(t, changed.check())
+		require.Equal(t, ratio(b.Rate, b.Period).Cmp(ratio(changed.Rate, changed.Period)) < 0, b.slowerThan(changed.Rate, changed.Period))
+	})
+}
+
+func TestLimitRateWaiters(t *testing.T) {
+	for locks, places := range map[uint32]int{1: 8, DefaultLimits().Locks: MaxRateWaiters} {
+		tr := newTrial(t, func(l *Limits) { l.Locks = locks })
+		tr.do(takeOf(0, "/a", NoWait))
+		for i := range places + 2 {
+			require.True(t, tr.do(takeOf(i+1, "/a", WaitForever)).(*RateDecision).Queued)
+		}
+		require.EqualValues(t, places, tr.Counts().RateWaiters)
+		tr.at(MaxPollInterval+PollGrace, &Tick{Term: 1})
+		require.Zero(t, tr.Counts().RateWaiters)
+	}
+}
+
+func TestLimitRateReceipts(t *testing.T) {
+	tr := newTrial(t, func(l *Limits) { l.Locks = 1 })
+	for i := range int(tr.Limits().RateReceipts()) {
+		tr.fine(tr.do(&ResetLimiter{Principal: "p", RequestHash: hashOf(i + 1), Path: "/a"}))
+	}
+	tr.rejected(limitRateReceipts, tr.do(takeOf(0, "/a", NoWait)))
+	tr.fine(tr.do(leaseOf(1, "/a")))
+	tr.fine(tr.at(ReceiptsKept, takeOf(0, "/a", NoWait)))
+}
+
+func TestScheduledRunsKept(t *testing.T) {
+	require.Equal(t, 10_000, DefaultLimits().scheduledRunsKept(500_000))
+	require.Equal(t, 1_000, DefaultLimits().scheduledRunsKept(500_001))
+}
+
+func TestRecordFormatIsPinned(t *testing.T) { pinned(t, "testdata/snapshot_records", withRecords()) }
+
+func TestRenewKeepsRecordsButNoRateWaiters(t *testing.T) {
+	e := withRecords()
+	want := e.Counts()
+	require.EqualValues(t, 1, want.RateWaiters)
+	want.RateWaiters = 0
+	view, err := e.Renew(2, 0)
+	require.NoError(t, err)
+	var data bytes.Buffer
+	require.NoError(t, view.WriteSnapshot(&data))
+	e, err = Restore(&data, Config{})
+	require.NoError(t, err)
+	require.Equal(t, want, e.Counts())
+
+	tr := &trial{T: t, Engine: e}
+	require.False(t, tr.do(takeOf(3, "/a", NoWait)).(*RateDecision).Allowed)
+	tr.do(&BecomeLeader{Node: "n1", Term: 1})
+	tr.do(&ExpireSession{Term: 1, Session: 1})
+	require.Equal(t, RunUnfinished, e.View().Unfiltered().Run("/a", "name").State)
+}
