@@ -217,6 +217,37 @@ var attacks = map[protoreflect.Name]attack{
 	"change_keys": {func(*attacker) *lockstepv1.ClientFrame {
 		return keysFrame(1, putKey("/mine/key", ""), &lockstepv1.KeyChange{Path: "/victim/key"})
 	}, forbidden},
+	"take_permits": {func(*attacker) *lockstepv1.ClientFrame { return takeFrame("/victim/1", 1) }, forbidden},
+	"reset_limiter": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
+			Path: "/victim/1", RequestId: string(leaked),
+		}}}
+	}, forbidden},
+	"get_run": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRun{GetRun: &lockstepv1.GetRun{
+			Path: "/victim/1", Id: "v1",
+		}}}
+	}, forbidden},
+	"start_run": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
+			Path: "/victim/1", Id: "v1", Token: 1, Nonce: string(leaked),
+		}}}
+	}, forbidden},
+	"finish_run": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: &lockstepv1.FinishRun{
+			Path: "/victim/1", Id: "v1", Nonce: string(leaked), Outcome: lockstepv1.RunState_RUN_STATE_FAILED,
+		}}}
+	}, forbidden},
+	"delete_run": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_DeleteRun{DeleteRun: &lockstepv1.DeleteRun{
+			Path: "/victim/1", Id: "v1", Token: 1,
+		}}}
+	}, forbidden},
+	"list_runs": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRuns{ListRuns: &lockstepv1.ListRuns{
+			Prefix: "/victim",
+		}}}
+	}, forbidden},
 	"share_script": {func(*attacker) *lockstepv1.ClientFrame {
 		return scriptFrame(&lockstepv1.ShareScript{Sha1: serve.ScriptName([]byte(hush))})
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetScript() != nil }},

@@ -88,7 +88,8 @@ func (c *call) awaitPermits(
 		if wait > 0 {
 			wait = max(0, wait-int64(c.conn.clock.Since(began)))
 		}
-		response, err := c.ask(ctx, permitsFrame(&lockstepv1.TakePermits{Limits: first.GetLimits(), RequestId: first.GetRequestId(), WaitNs: wait}))
+		poll := &lockstepv1.TakePermits{Limits: first.GetLimits(), RequestId: first.GetRequestId(), WaitNs: wait}
+		response, err := c.ask(ctx, permitsFrame(poll))
 		switch decision := response.GetRateDecision(); {
 		case decision.GetQueued():
 			pause = time.Duration(decision.GetRetryAfterNs())

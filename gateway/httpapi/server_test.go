@@ -101,7 +101,7 @@ func TestTheDescriptionHasEveryMethodAndEachIsServed(t *testing.T) {
 		}
 		for _, m := range methods() {
 			require.Contains(t, d.body, `"`+pathOf(m)+`"`)
-			if !m.IsStreamingServer() && m.Parent().Name() != "LeaseService" {
+			if !m.IsStreamingServer() && m.Parent().Name() != "LeaseService" && m.Name() != "Take" {
 				require.NotNil(t, frameOf(typeOf(m.Input()).New().Interface()).GetBody(), m.Name())
 			}
 			require.Regexp(t, "^(200|400 )", b.user("a", "n1").send(http.MethodPost, pathOf(m), nil).outcome, m.Name())

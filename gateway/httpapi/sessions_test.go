@@ -176,7 +176,7 @@ func TestGRPCHasErrorsReflectionAndBackups(t *testing.T) {
 		defer reflection.Close()
 		services, err := reflection.ListServices()
 		require.NoError(t, err)
-		require.Len(t, services, 4)
+		require.Len(t, services, 6)
 
 		backup := streamOf[lockstepv1.BackupFrame](u, "ClusterService/Backup", &lockstepv1.BackupRequest{}, connect.WithGRPC())
 		defer backup.Close()

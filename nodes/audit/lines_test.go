@@ -124,6 +124,22 @@ func (s *server) useKeys() {
 	}
 }
 
+// useRuns lets web start a run twice. Then alice deletes it.
+func (s *server) useRuns() {
+	session := s.open("web", "", "")
+	var token engine.Token
+	for _, nonce := range []string{"first", "second"} {
+		token = s.acquire(session, "/job", engine.Exclusive)
+		owner := engine.OwnerID(s.sequence)
+		s.apply(
+			&engine.StartRun{Principal: "web", Path: "/job", ID: "v1", Token: token, NonceHash: nonce, Host: "web-1", Retry: true},
+			&engine.Release{Request: s.of(session), Owner: owner, Path: "/job", Token: token},
+		)
+	}
+	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}),
+		&engine.DeleteRun{Principal: "alice", Path: "/job", ID: "v1", Token: token})
+}
+
 func TestDroppingOwnKeysIsEverydayUse(t *testing.T) {
 	s := newServer(t, audit.Position{}, audit.Position{})
 	s.useKeys()
@@ -173,6 +189,7 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.EndSession{Request: s.of(s.open("ci", "", "a program"))})
 	s.useLeases(s.open("alice", "laptop", "alice@laptop[14] release"))
 	s.useKeys()
+	s.useRuns()
 	s.apply(&engine.RequireRoutes{Federation: "shop", Cluster: "east"})
 
 	s.collector.Note(audit.Record{

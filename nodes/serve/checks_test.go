@@ -19,8 +19,45 @@ func whole() []*lockstepv1.ClientFrame {
 	secret, whatever := make([]byte, minSecret), int64(-1)
 	c := &lockstepv1.Consistency{StaleNs: &whatever}
 	root, clusters := &lockstepv1.Range{Prefix: "/"}, []*lockstepv1.FederatedCluster{{Name: "a", Addresses: []string{"a:1"}}}
+	const failed = lockstepv1.RunState_RUN_STATE_FAILED
+	random, now := string(secret), fixedWall().Format(time.RFC3339)
 	return []*lockstepv1.ClientFrame{
-		{Body: &lockstepv1.ClientFrame_GetRange{GetRange: &lockstepv1.GetRange{Range: root, After: "/a"}}},
+		{Body: &lockstepv1.ClientFrame_GetRange{GetRange: &lockstepv1.GetRange{Range: root, After: "/a", AfterId: "i"}}},
+		{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: &lockstepv1.TakePermits{
+			RequestId: random, Limits: []*lockstepv1.RateLimit{{Path: "/a", Rate: 1, PeriodNs: 1e9, Burst: 1, Cost: 1}},
+		}}},
+		{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
+			Path: "/a", RequestId: random,
+		}}},
+		{Body: &lockstepv1.ClientFrame_GetRun{GetRun: &lockstepv1.GetRun{
+			Path: "/a", Id: "i",
+		}}},
+		{Body: &lockstepv1.ClientFrame_GetRun{GetRun: &lockstepv1.GetRun{
+			Path: "/a", Schedule: "@daily", TimeZone: "UTC", StartTime: now,
+		}}},
+		{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
+			Path: "/a", Id: "i", Token: 1, Nonce: random, Host: "h",
+		}}},
+		{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
+			Path: "/a", Schedule: "@daily", TimeZone: "UTC", StartTime: now, Token: 1, Nonce: random,
+		}}},
+		{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: &lockstepv1.FinishRun{
+			Path: "/a", Id: "i", Nonce: random, Outcome: failed,
+		}}},
+		{Body: &lockstepv1.ClientFrame_DeleteRun{DeleteRun: &lockstepv1.DeleteRun{
+			Path: "/a", Id: "i", Token: 1,
+		}}},
+		{Body: &lockstepv1.ClientFrame_ListRuns{ListRuns: &lockstepv1.ListRuns{
+			Prefix: "/a", AfterPath: "/a", AfterId: "i",
+		}}},
+		{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{
+			Header: h, Range: root, Values: []*lockstepv1.CopiedValue{
+				{Kind: lockstepv1.RecordKind_RECORD_KIND_RUN, Path: "/a", Id: "ni", NonceHash: "n", Run: &lockstepv1.Run{
+					Path: "/a", Id: "i", State: failed, Token: 1, Principal: "p", Host: "h", StartTime: now,
+				}},
+				{Kind: lockstepv1.RecordKind_RECORD_KIND_FLOOR, Path: "/a", Floor: now},
+			},
+		}}},
 		{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: &lockstepv1.InitRoutes{Header: h, Federation: "f"}}},
 		{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: &lockstepv1.SetClusters{Header: h, Federation: "f", Clusters: clusters}}},
 		{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: h, Table: &lockstepv1.RouteTable{
@@ -98,6 +135,10 @@ var elsewhere = map[protoreflect.FullName]string{
 	"lockstep.v1.ACL.usage":           "it belongs to an answer",
 	"lockstep.v1.Leftover.principal":  "it belongs to an answer",
 	"lockstep.v1.ListHistory.actions": "package audit knows the actions",
+
+	"lockstep.v1.RateLimit.key":           "any key is valid, and only its hash is kept",
+	"lockstep.v1.ResetLimiter.key":        "any key is valid, and only its hash is kept",
+	"lockstep.v1.ResetLimiter.binary_key": "any key is valid, and only its hash is kept",
 
 	"lockstep.v1.ClientFrame.trace_context": "parse drops a long one, and package spans ignores an invalid one",
 }

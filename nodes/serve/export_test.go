@@ -1,13 +1,18 @@
 package serve
 
 import (
+	"time"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 )
 
+func fixedWall() time.Time { return time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC) }
+
 // parsed returns the request that a frame is, and what is wrong with it.
 func parsed(f *lockstepv1.ClientFrame, principal string) (q *request, violation string) {
 	c := &Caller{server: &Server{id: Identity{Cluster: "test"}}, conn: &conn{key: connKey{principal: principal}}}
+	c.server.clocks.Wall = fixedWall
 	q = &request{Caller: c, id: max(f.GetId(), 1), row: rowOf(f), frame: f}
 	return q, q.parse()
 }

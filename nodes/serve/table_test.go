@@ -61,9 +61,11 @@ func TestServicesAndRowsAgree(t *testing.T) {
 	}
 	rows := map[protoreflect.FullName]int{}
 	for name := range table {
-		// LeaseService and the Redis port wrap these.
-		if !strings.HasSuffix(string(name), "_lease") && name != "change_keys" && name != "share_script" {
-			rows[bodies.Fields().ByName(name).Message().FullName()]++
+		// LeaseService and the Redis port wrap some requests. Rate limits and runs have their own files.
+		request := bodies.Fields().ByName(name).Message()
+		if request.ParentFile() == bodies.ParentFile() &&
+			!strings.HasSuffix(string(name), "_lease") && name != "change_keys" && name != "share_script" {
+			rows[request.FullName()]++
 		}
 	}
 	assert.Equal(t, rows, methods, "each request has one method in client.proto")
@@ -88,7 +90,7 @@ func TestSessionOfEveryRequestThatNamesOne(t *testing.T) {
 	eachRequest(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
 		named := nameSession(request, 7)
 		q, _ := parsed(frame, "")
-		if who := q.row.who; who == ownSession || q.command != nil && who != anyPermission && who != secretAndPermission {
+		if who := q.row.who; who == ownSession || q.command != nil && who != anyPermission && who != secretAndPermission && who != forcesRecord {
 			require.True(t, named)
 			assert.EqualValues(t, 7, q.session)
 		} else {

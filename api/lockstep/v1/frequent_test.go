@@ -31,7 +31,7 @@ func fill(m protoreflect.Message, body protoreflect.Name, text string) proto.Mes
 }
 
 func frames(text string) (all []proto.Message) {
-	for _, body := range []protoreflect.Name{"acquire", "release", "acquire_lease", "release_lease", "change_keys"} {
+	for _, body := range []protoreflect.Name{"acquire", "release", "acquire_lease", "release_lease", "change_keys", "take_permits"} {
 		all = append(all, fill(new(ClientFrame).ProtoReflect(), body, text))
 	}
 	for _, body := range []protoreflect.Name{"granted", "queued", "released", "keys"} {

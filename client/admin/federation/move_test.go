@@ -13,6 +13,8 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
+	"lockstep/client/once"
+	"lockstep/client/ratelimit"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 )
@@ -40,6 +42,54 @@ func TestTokensFloorsAndVersionsRiseAcrossMoves(t *testing.T) {
 		require.Equal(t, []string{"a"}, b.owners("/users"))
 		_, err := b.value("c", "/orders/1")
 		require.ErrorContains(t, err, "cluster b owns the path: send the request there (b1:1, b2:1, b3:1)")
+	})
+}
+
+func TestRateLimitsAndRunsMoveWithTheirRange(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		const forgotten, users = "1999-01-01T00:00:00Z", 300 // several pages
+		c, _ := b.Clusters["a"].Connect(t)
+		run := func(id string, retention time.Duration) (bool, error) {
+			job := func(context.Context, *client.Grant) error { return nil }
+			return once.Do(t.Context(), c, "/orders/job", id, job, once.WithRetention(retention))
+		}
+		requireRuns := func(want bool, id string, retention time.Duration) {
+			t.Helper()
+			ran, err := run(id, retention)
+			require.NoError(t, err)
+			require.Equal(t, want, ran, id)
+		}
+		requireAllowed := func(want bool) {
+			t.Helper()
+			for user := range users {
+				allowed, err := ratelimit.New(c, "/orders/api", 1, time.Minute).ForKey(fmt.Sprint(user)).Allow(t.Context(), 1)
+				require.NoError(t, err)
+				require.Equal(t, want, allowed)
+			}
+		}
+		b.set("a", "/orders/z", "value")
+		requireRuns(true, forgotten, time.Second)
+		requireRuns(true, "kept", time.Minute)
+		requireRuns(true, "deleted", time.Hour)
+		requireAllowed(true)
+
+		b.moveAndDie("b", federation.PhaseCopied) // leaves copies that become stale
+		b.sleep(10 * time.Second)
+		_, err := once.Delete(t.Context(), c, "/orders/job", "deleted")
+		require.NoError(t, err)
+		requireRuns(true, "expires during the move", time.Second)
+		require.NoError(t, b.moveWith("b", federation.PhaseCopied, func() { b.sleep(3 * time.Second) }))
+
+		require.Zero(t, b.state("a", orders).Records())
+		requireAllowed(false)
+		requireRuns(false, "kept", time.Minute)
+		requireRuns(true, "deleted", time.Hour)
+		b.sleep(55 * time.Second)
+		requireAllowed(true)
+		requireRuns(true, "kept", time.Minute)
+		b.Move(t, "/orders", "c")
+		_, err = run(forgotten, time.Second)
+		require.ErrorContains(t, err, "older than the job's history")
 	})
 }
 

@@ -1,0 +1,67 @@
+package httpapi
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestARateLimitRequestIsChargedOnce(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		const daily = `{"path":"/x","key":%q,"rate":3,"periodMs":86400000,"cost":%d}`
+		key := "../" + strings.Repeat("k", 10_000)
+		as := func(principal, node string) user { return b.user(principal, node).with(headerKey, "0123456789abcdef") }
+		for _, node := range b.Names() {
+			require.JSONEq(t, `{"allowed":true,"remaining":2,"retryAfterMs":0}`, as("a", node).want("200", "RateLimit/Take", daily, key, 1).body)
+		}
+		// The same ID does not cover another principal or another request.
+		require.Equal(t, "1", as("b", "n1").want("200", "RateLimit/Take", daily, key, 1).field("remaining"))
+		require.Equal(t, "false", as("a", "n1").want("200", "RateLimit/Take", daily, key, 2).field("allowed"))
+
+		u := b.user("a", "n2")
+		require.Equal(t, "true", u.want("200", "RateLimit/Take", daily, "other", 3).field("allowed"))
+		u.want("200", "RateLimit/Reset", `{"path":"/x","key":%q}`, key)
+		require.Equal(t, "true", u.want("200", "RateLimit/Take", daily, key, 3).field("allowed"))
+	})
+}
+
+func TestTheGatewayWaitsForPermits(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		const take = `{"path":"/x","rate":1,"periodMs":12000,"waitMs":%d}`
+		u, began := b.user("a", b.Followers()[0]), clock.Now()
+		u.want("200", "RateLimit/Take", take, 0)
+		u.leavingAfter(time.Second).want("none", "RateLimit/Take", take, -1)
+		clock.Sleep(100 * time.Millisecond)
+		first := u.begin("RateLimit/Take", take, 12_000) // only if the last request was withdrawn
+		second := u.begin("RateLimit/Take", take, -1)
+		require.Equal(t, "false", u.want("200", "RateLimit/Take", take, 30_000).field("allowed"))
+		require.JSONEq(t, `{"allowed":false,"remaining":0,"retryAfterMs":5000,"queued":true}`,
+			u.want("200", "RateLimit/Take", `{"path":"/x","rate":1,"periodMs":12000,"waitMs":-1,"poll":true,"requestId":"0123456789abcdef"}`).body)
+		for i, waiter := range []<-chan reply{first, second} {
+			require.Equal(t, "true", (<-waiter).field("allowed"))
+			require.InDelta(t, 12*(i+1), clock.Since(began).Seconds(), 0.1)
+		}
+	})
+}
+
+func TestInvalidRateLimits(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		for fields, message := range map[string]string{
+			`"periodMs":1`:                          "the rate is 0",
+			`"rate":1`:                              "periodMs is 0",
+			`"rate":1e16,"periodMs":1`:              "the rate is",
+			`"rate":1,"periodMs":18446744073711`:    "periodMs is",
+			`"rate":1,"periodMs":1,"cost":0`:        "the cost is 0",
+			`"rate":1,"periodMs":1,"cost":-1`:       "malformed",
+			`"rate":1,"periodMs":1,"cost":2`:        "the cost is 2",
+			`"rate":1,"periodMs":1,"burst":0`:       "the burst is 0",
+			`"rate":1,"periodMs":1,"burst":1e15`:    "to refill",
+			`"rate":1,"periodMs":1,"poll":true`:     "requestId",
+			`"rate":1,"periodMs":1,"requestId":"1"`: "random bytes",
+		} {
+			require.Contains(t, b.user("a", "n1").want("400 invalid", "RateLimit/Take", `{"path":"/x",%s}`, fields).body, message)
+		}
+	})
+}
