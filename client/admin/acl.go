@@ -88,7 +88,7 @@ type Quota struct {
 	// Principal is as in AccessRule.
 	Principal string `json:"principal,omitempty"`
 	// Namespace, instead of Principal, makes Locks bound the locks in use in a namespace, whoever uses
-	// them. "/" stands for every namespace without a quota of its own.
+	// them. "/" sets the defaults for all namespaces.
 	Namespace string `json:"namespace,omitempty"`
 	Sessions  uint32 `json:"sessions,omitempty"`
 	// Locks bounds the locks held, and Waiters the waiting requests.

@@ -299,6 +299,8 @@ func usageOf(in *lockstepv1.Usage) (out Usage) {
 	out.Values = in.GetValues()
 	out.ValueBytes = in.GetValueBytes()
 	out.Rules = in.GetRules()
+	out.Limiters = in.GetLimiters()
+	out.Runs = in.GetRuns()
 	out.Memory = in.GetMemory()
 	out.Requests = in.GetRequestsPerSecond()
 	out.Busiest = in.GetBusiest()

@@ -22,6 +22,9 @@ type Usage struct {
 	Values     uint32 `json:"values"`
 	ValueBytes uint64 `json:"value_bytes"`
 	Rules      uint32 `json:"rules"`
+	// Limiters and Runs count the rate limiters and run records that it has created.
+	Limiters uint32 `json:"limiters,omitempty"`
+	Runs     uint32 `json:"runs,omitempty"`
 	// Memory is the number of bytes that its locks, waiting requests and unread answers take.
 	Memory uint64 `json:"memory_bytes"`
 	// Requests is its recent request rate at the leader, per second.

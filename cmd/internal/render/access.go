@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,11 +55,13 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 			p.printf("\nThe rule %q is already covered by the rule %q.\n", idle.Rule, idle.By)
 		}
 	}
-	quotas := newTable("QUOTA OF", "SESSIONS>", "LOCKS>", "WAITERS>", "WATCHES>", "REQUESTS/S>", "PRIORITY BELOW>")
+	quotas := newTable("QUOTA OF", "SESSIONS>", "LOCKS>", "WAITERS>", "WATCHES>", "REQUESTS/S>", "PRIORITY BELOW>", "LIMITERS>", "RUNS>")
 	for _, q := range a.Quotas {
 		quotas.add(q.Principal+q.Namespace, unlessZero(q.Sessions), unlessZero(q.Locks), unlessZero(q.Waiters), unlessZero(q.Watches),
-			unlessZero(q.Requests), unlessZero(q.PriorityBelow))
+			unlessZero(q.Requests), unlessZero(q.PriorityBelow), unlessZero(q.Limiters), unlessZero(q.Runs))
 	}
+	quotas.column("LIMITERS>", slices.ContainsFunc(a.Quotas, func(q admin.Quota) bool { return q.Limiters > 0 }))
+	quotas.column("RUNS>", slices.ContainsFunc(a.Quotas, func(q admin.Quota) bool { return q.Runs > 0 }))
 	p.section("\n", quotas)
 	revoked := newTable("REVOKED CERTIFICATES OF", "SERIAL", "ISSUED BEFORE")
 	for _, r := range a.Revoked {
@@ -135,6 +138,8 @@ func quota(q admin.Quota) string {
 	bound("sessions", q.Sessions)
 	bound("locks", q.Locks)
 	bound("waiters", q.Waiters)
+	bound("limiters", q.Limiters)
+	bound("runs", q.Runs)
 	bound("watches", q.Watches)
 	bound("requests/s", q.Requests)
 	bound("priority below", q.PriorityBelow)

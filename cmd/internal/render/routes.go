@@ -196,8 +196,8 @@ func WriteMoves(w io.Writer, f Format, m Moves) error {
 		return p.print(w)
 	}
 	for _, s := range m.Steps {
-		p.printf("Would move %s from %s to %s: %s (%s), %s in use.\n", s.Range.String(), s.From, s.To,
-			counted(s.State.Values, "value"), prose.Size(int64(s.State.ValueBytes)), counted(s.State.Busy, "lock"))
+		p.printf("Would move %s from %s to %s: %s (%s)%s, %s in use.\n", s.Range.String(), s.From, s.To,
+			counted(s.State.Values, "value"), prose.Size(int64(s.State.ValueBytes)), otherRecords(&s.State), counted(s.State.Busy, "lock"))
 		p.blockers(&s)
 	}
 	p.WriteString(whatCallersSee)
@@ -209,8 +209,13 @@ func WriteMoves(w io.Writer, f Format, m Moves) error {
 
 // WriteMoved prints a line for a step that was made.
 func WriteMoved(w io.Writer, s federation.Step) error {
-	return Fprintf(w, "Moved %s from %s to %s: %s, paused for %s.\n", s.Range.String(), s.From, s.To,
-		counted(s.Copied, "value"), span(s.Paused))
+	return Fprintf(w, "Moved %s from %s to %s: %s%s, paused for %s.\n", s.Range.String(), s.From, s.To,
+		counted(s.State.Values, "value"), otherRecords(&s.State), span(s.Paused))
+}
+
+// otherRecords continues a list with a range's rate limiters and run records, if it has any.
+func otherRecords(s *admin.RangeState) string {
+	return onlyIf(s.Limiters > 0, ", "+counted(s.Limiters, "rate limiter")) + onlyIf(s.Runs > 0, ", "+counted(s.Runs, "run record"))
 }
 
 // blockers lists the locks for which a step has to wait.

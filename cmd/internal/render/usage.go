@@ -47,15 +47,18 @@ func WriteUsage(w io.Writer, f Format, u Usage) error {
 }
 
 func usageTable(principals []PrincipalUsage) *table {
-	t := newTable("PRINCIPAL", "CLUSTER", "SESSIONS>", "LEASES>", "LOCKS>", "WAITING>", "LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>",
-		"REQUESTS/S>", "MOSTLY FROM")
+	t := newTable("PRINCIPAL", "CLUSTER", "SESSIONS>", "LEASES>", "LOCKS>", "WAITING>", "LIMITERS>", "RUNS>",
+		"LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>", "REQUESTS/S>", "MOSTLY FROM")
 	for _, p := range principals {
 		t.add(p.Principal, p.Cluster, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
 			ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
+			ofQuota(p.Limiters, p.Quota.Limiters), ofQuota(p.Runs, p.Quota.Runs),
 			number(p.Leftovers), number(p.Values), number(p.Rules), prose.Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
 	}
 	t.column("CLUSTER", len(principals) > 0 && principals[0].Cluster != "")
 	t.column("LEASES>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Leases > 0 }))
+	t.column("LIMITERS>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Limiters > 0 }))
+	t.column("RUNS>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Runs > 0 }))
 	return t
 }
 

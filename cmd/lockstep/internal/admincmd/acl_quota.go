@@ -23,7 +23,8 @@ limit comes from the quota for the exact name, or else from the longest matching
 removes a limit.
 
 For a namespace, --locks limits the locks in use, whoever uses them: with a holder, a waiter, a
-lock delay or a value. / stands for every namespace without a quota of its own.
+lock delay or a value. --limiters and --runs also apply to namespaces. / sets the default for all
+namespaces.
 
 Lowering a quota takes nothing away. New requests are rejected until usage is below the limit.`,
 		Example: `  lockstep acl quota '*' --sessions 1000 --locks 10000 --waiters 1000 --requests 2000
@@ -63,6 +64,8 @@ var quotaLimits = []quotaLimit{
 	{"sessions", "open sessions", func(q *admin.Quota) *uint32 { return &q.Sessions }},
 	{"locks", "locks held or waited for", func(q *admin.Quota) *uint32 { return &q.Locks }},
 	{"waiters", "waiting requests", func(q *admin.Quota) *uint32 { return &q.Waiters }},
+	{"limiters", "rate limiters in use, one for each key", func(q *admin.Quota) *uint32 { return &q.Limiters }},
+	{"runs", "run records", func(q *admin.Quota) *uint32 { return &q.Runs }},
 	{"watches", "watches at each node", func(q *admin.Quota) *uint32 { return &q.Watches }},
 	{"requests", "requests per second, at each node", func(q *admin.Quota) *uint32 { return &q.Requests }},
 	{"priority-below", "requests must have a lower priority than this", func(q *admin.Quota) *uint32 { return &q.PriorityBelow }},

@@ -200,7 +200,7 @@ func (p *moveProgress) note(s federation.Step) {
 			p.sometimes("%s: waiting for %s in use, such as %s", s.Range.String(), prose.Count(s.State.Busy, "lock"), s.State.Locks[0].Path)
 		}
 	case federation.PhaseCopying:
-		p.sometimes("%s: copied %d of %d values", s.Range.String(), s.Copied, s.State.Values)
+		p.sometimes("%s: copied %d of %d records", s.Range.String(), s.Copied, s.State.Records())
 	case federation.PhaseCopied, federation.PhaseGiven: // a blocked terminal must not leave the range without an owner
 	case federation.PhaseMoved:
 		p.result.Steps = append(p.result.Steps, render.MoveStep{Step: s})

@@ -21,7 +21,7 @@ import (
 func historyActions() []string {
 	return []string{
 		"granted", "converted", "released", "expired", "revoking", "revoked", "broken", "key-dropped", "left-locked",
-		"value-set", "value-cleared", "policy-set", "permissions-set", "routes-set",
+		"value-set", "value-cleared", "policy-set", "permissions-set", "routes-set", "run-repeated", "run-deleted",
 		"session-opened", "session-ended", "session-expired", "lease-queued",
 		"members-changed", "backup-sent", "rejected", "connection-rejected",
 	}
@@ -50,9 +50,9 @@ node may know more. Nodes write records in batches, so those of the last second 
 asked to release the lock), revoked, broken (taken away without asking), key-dropped (a client of
 Redis deleted or overwrote a key of its principal without comparing the value), left-locked (the
 session of a persistent lock ended), value-set, value-cleared, policy-set, permissions-set,
-routes-set, session-opened, session-ended, session-expired, lease-queued, members-changed,
-backup-sent, rejected, connection-rejected. Without --action, it shows all except session-opened
-and session-ended.`,
+routes-set, run-repeated, run-deleted, session-opened, session-ended, session-expired, lease-queued,
+members-changed, backup-sent, rejected, connection-rejected. Without --action, it shows all except
+session-opened and session-ended.`,
 		Example: `  lockstep history /deploy --since 7d
   lockstep history --action broken,revoked --since 24h
   lockstep history /orders --principal ci -o json | jq -r '.records[].client'`,
