@@ -15,15 +15,17 @@ from ._grant import Grant, Lost
 from ._holding import Fence
 from ._lease import Lease
 from ._lock import Lock, current_grant
-from ._rate import RateLimiter
+from ._once import current_run_id
+from ._rate import Charge, RateLimiter, RateResult
 from ._reads import Leader, LockState, Party, Value
+from ._runs import Run, Schedule
 from ._subscription import Event
 from ._watch import Watch
 
 __all__ = [
-    "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "Error", "Event", "Exhausted", "Fence", "Grant", "Leader", "Lease",
-    "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "RateLimiter", "Rejected", "RunRejected", "Unavailable", "Value",
-    "ValueChanged", "Watch", "client", "current_grant", "lock",
+    "Charge", "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "Error", "Event", "Exhausted", "Fence", "Grant", "Leader",
+    "Lease", "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "RateLimiter", "RateResult", "Rejected", "Run", "RunRejected",
+    "Schedule", "Unavailable", "Value", "ValueChanged", "Watch", "client", "current_grant", "current_run_id", "lock",
 ]
 
 lock = client.lock

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar, Union
 
-from . import _native, _once, _reads
+from . import _native, _rate, _reads, _runs
 from ._config import Config, Finder
 from ._core import Call, Core
 from ._errors import Closed, LockLost, Unavailable
@@ -18,9 +18,12 @@ from ._host import blocking
 from ._lease import Lease, LeaseRequest
 from ._link import Link, Wanted
 from ._lock import Lock
-from ._rate import RateLimiter
+from ._once import Attempt
+from ._rate import Charge, RateLimiter, RateResult
 from ._reads import Leader, LockState, Value
+from ._request import Request
 from ._router import Target
+from ._runs import Run, RunID
 from ._subscription import Event
 from ._terms import DAY, Seconds, Terms, check_callback, check_flags, check_link, check_mode, check_paths, check_value, check_wait, seconds
 from ._trace import AcquireSpan
@@ -145,26 +148,65 @@ class Client:
         return lock
 
     def once(
-        self, path: str, run_id: str, job: Callable[[Grant], object], *,
-        retry: bool = False, wait: Seconds | None = None, hold: Seconds | None = None,
+        self, path: str, run_id: RunID, job: Callable[[Grant], object], *,
+        retry: bool = False, rerun: bool = False, retention: Seconds | None = None,
+        wait: Seconds | None = None, hold: Seconds | None = None,
     ) -> bool:
-        """Calls `job(grant)` under the lock and returns True, or returns False if the run is done already.
+        """Calls `job(grant)` under the lock and returns True, or returns False if the run has already succeeded.
 
-        The lock's value records the last 32 run IDs. A run ID has 1 to 80 printable ASCII characters, and no space. If it has failed or was
-        never finished, this raises RunRejected, or runs it again with `retry`. The other options are those of `lock`.
+        Args:
+            run_id: A name, a datetime with a time zone, or a Schedule.
+            retry: Run again if the last attempt failed or never finished, instead of raising RunRejected.
+            rerun: Run again even after a success. Every call with this option runs the job.
+            retention: Delete the record this long after the run ends. A named ID can then run again.
+            wait, hold: As for `lock`.
         """
-        return _once.run(self.get_value, self.lock(path, wait=wait, hold=hold), run_id, job, retry)
+        return Attempt(self.lock(path, wait=wait, hold=hold), run_id, retry=retry, rerun=rerun, retention=retention).run(job)
 
     async def once_async(
-        self, path: str, run_id: str, job: Callable[[Grant], Awaitable[object]], *,
-        retry: bool = False, wait: Seconds | None = None, hold: Seconds | None = None,
+        self, path: str, run_id: RunID, job: Callable[[Grant], Awaitable[object]], *,
+        retry: bool = False, rerun: bool = False, retention: Seconds | None = None,
+        wait: Seconds | None = None, hold: Seconds | None = None,
     ) -> bool:
         """Is `once` for asyncio. A loss of the lock cancels the job."""
-        return await _once.run_async(self.get_value_async, self.lock(path, wait=wait, hold=hold), run_id, job, retry)
+        return await Attempt(self.lock(path, wait=wait, hold=hold), run_id, retry=retry, rerun=rerun, retention=retention).run_async(job)
 
-    def rate_limiter(self, path: str, limit: int, window: Seconds) -> RateLimiter:
-        """Returns a limiter that gives all processes together at most `limit` permits in any `window`, of 0.1 seconds to a week."""
-        return RateLimiter(self._running, path, limit, window)
+    async def get_run_async(self, path: str, run_id: RunID) -> Run | None:
+        """Returns the record of a run ID, if it has one."""
+        status = await Request(self._running(), "RunService/GetRun", _runs.query(path, run_id)).wait()
+        return _runs.run_of(status["run"]) if "run" in status else None
+
+    get_run = blocking(get_run_async)
+
+    async def list_runs_async(self, prefix: str) -> list[Run]:
+        """Returns the runs at and below a path. A job's named runs come first, then its scheduled runs, oldest first."""
+        core, (prefix,) = self._running(), check_paths(prefix)
+        call = Call[list[Run]](core, Target(core.router, prefix))
+        return await call.start(lambda wanted: _runs.list_runs(core.router, prefix, wanted)).wait()
+
+    list_runs = blocking(list_runs_async)
+
+    async def delete_run_async(self, path: str, run_id: RunID) -> bool:
+        """Deletes a record so that its ID can run again, and returns whether it existed. It needs the force permission."""
+        run = await self.get_run_async(path, run_id)
+        if run:  # the token keeps a delayed retry from deleting a later attempt
+            await Request(self._running(), "RunService/DeleteRun", {"path": path, "id": run.id, "token": run.token}).wait()
+        return run is not None
+
+    delete_run = blocking(delete_run_async)
+
+    def rate_limiter(self, path: str, rate: int, period: Seconds, *, burst: int | None = None) -> RateLimiter:
+        """Returns a token bucket that all processes share. It refills with `rate` permits per `period`.
+
+        It holds `burst` permits, by default `rate`. To change a limit, use new settings with the same path.
+        """
+        return RateLimiter(self._running, _rate.check_limit(path, rate, period, burst))
+
+    async def take_all_async(self, *charges: Charge, wait: Seconds | None = 0) -> RateResult:
+        """Like `RateLimiter.take`, for up to 8 limiters in one cluster. It applies all charges or none."""
+        return await _rate.take_all(self._running, charges, wait)
+
+    take_all = blocking(take_all_async)
 
     async def leader_async(self, path: str) -> Leader | None:
         """Returns who leads an election now."""

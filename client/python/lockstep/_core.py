@@ -115,10 +115,9 @@ class Call(Generic[T]):
 
 
 class Queues:
-    """A local queue for each path, in call order. The first `width` calls of a queue may proceed."""
+    """A local queue for each path, in call order. The first call of a queue may proceed."""
 
-    def __init__(self, width: int) -> None:
-        self._width = width
+    def __init__(self) -> None:
         self._queues: dict[str, list[Call[Any]]] = {}
         self._paths: dict[Call[Any], tuple[str, ...]] = {}
 
@@ -132,16 +131,16 @@ class Queues:
         for path in self._paths.pop(call, ()):
             queue = self._queues[path]
             queue.remove(call)
-            for successor in queue[: self._width]:
-                successor.wake()
-            if not queue:
+            if queue:
+                queue[0].wake()
+            else:
                 del self._queues[path]
 
     def blocker(self, call: Call[Any]) -> Call[Any] | None:
         """Returns an earlier call that this one is waiting for, if any. Safe in any thread."""
         for path in self._paths.get(call, ()):
-            front = self._queues.get(path, [])[: self._width]
-            if front and front[-1] < call:
+            front = self._queues.get(path, [])[:1]
+            if front and front[0] < call:
                 return front[0]
         return None
 
@@ -169,9 +168,8 @@ class Core:
         self.loop = Loop()
         self.router = Router(self.loop, config, certificates, current_host().log, self._wake_calls)
         self.calls: set[Call[Any]] = set()
-        self.unqueued = Queues(width=1)
-        """Lock requests that the server has not yet queued or decided."""
-        self.rate_waiters = Queues(width=6)
+        self.unqueued = Queues()
+        """Requests that the server has not yet queued or decided."""
         self.closing = False
         self.closed = Latch()
         self.may_explain, self.may_warn = _Budget().take, _Budget().take

@@ -25,20 +25,20 @@ class LockLost(Error):
     """The program must not rely on the lock any longer."""
 
 
-class RunRejected(Error):
-    """The record of `once` forbids the run. The reason is "unfinished", "failed", "too_old" or "no_record"."""
-
-
 class Rejected(Error):
     """The service has rejected the request."""
 
 
 class NotAcquired(Rejected):
-    """Others have the lock, and the wait is over. A later attempt may succeed."""
+    """Others have the lock or the permits, and the wait is over. A later attempt may succeed."""
 
 
 class Deadlock(NotAcquired):
     """The request would wait forever: for its own caller, or for others that wait for the caller."""
+
+
+class RunRejected(Rejected):
+    """The job's history prevents the run. The reason is "failed", "unfinished" or "run_too_old"."""
 
 
 class ValueChanged(Rejected):
@@ -56,6 +56,7 @@ class Exhausted(Rejected):
 _BY_REASON: dict[str, type[Error]] = {
     "": Unavailable, "not_bound": Unavailable, "too_slow": Unavailable, "deadlock": Deadlock, "died": Deadlock, "version": ValueChanged,
     "moved": Rejected, "moving": Rejected, "adopted": NotAcquired,
+    "already_run": Rejected, "run_active": Rejected, "run_unknown": Rejected, "run_too_old": RunRejected,
 }
 _BY_CODE: dict[str, type[Error]] = {
     "unauthenticated": Denied, "permission_denied": Denied, "aborted": NotAcquired, "resource_exhausted": Exhausted,

@@ -47,10 +47,10 @@ async def _release(core: Core, link: Link, credentials: Json) -> bool:
 class LeaseRequest(Claim):
     """Starts acquiring a lease, and releases it again unless the caller calls `keep`."""
 
-    def __init__(self, core: Core, terms: Terms, ttl: float, locks: list[Json] | None = None) -> None:
+    def __init__(self, core: Core, terms: Terms, ttl: float) -> None:
         super().__init__(core, terms)
         self.check_breaker()
-        first, *others = locks or [{"path": path} for path in terms.paths]
+        first, *others = [{"path": path} for path in terms.paths]
         self._request = {**first, "and": others, "link": terms.link, "ttlMs": round(ttl * 1000), "label": core.label, "host": core.hostname}
         self._ttl, self._secret = ttl, ""
         self._kept = False

@@ -75,6 +75,11 @@ class Link:
         self.epoch = ""
         self.breaker = Breaker(loop, self._is_up)
 
+    @property
+    def has_connected(self) -> bool:
+        """Until this is true, the link has sent only status requests."""
+        return self._node is not None
+
     def describe(self) -> str:
         failures = "; ".join(f"{node.address}: {node.failure}" for node in self._nodes.values() if node.failure)
         which = f" of cluster {self.cluster}" if self.federated else ""

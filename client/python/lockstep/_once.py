@@ -1,130 +1,190 @@
-"""Runs a job once per run ID. client/DESIGN.md describes the record, which the clients of all languages share."""
+"""Runs a job at most once per run ID. The cluster keeps the records and decides whether a run may start."""
 
 from __future__ import annotations
 
 import inspect
-import re
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+import math
+import os
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 
-from . import _native
-from ._errors import Error, RunRejected
+from ._claim import Claim
+from ._clock import now
+from ._errors import Error, LockLost, RunRejected
 from ._grant import Grant
+from ._host import blocking
+from ._http import Json
 from ._lock import Lock
-from ._reads import Value
-from ._terms import check_flags
+from ._request import Request, WaitingRequest
+from ._runs import RunID, query, run_of
+from ._terms import DECADE, Seconds, check_flags, seconds
 
-_HEADER = "lockstep runs 1"
-_MAX_RUNS = 32
-_MAX_HOST = 32
-_ID = "[!-~]{1,80}"
-_HOST = f"[!-~]{{1,{_MAX_HOST}}}"
-_TIME = "0000-00-00T00:00:00Z".replace("0", "[0-9]")
+_SUCCEEDED, _FAILED = "RUN_STATE_SUCCEEDED", "RUN_STATE_FAILED"
+
+_run_id: ContextVar[str] = ContextVar("lockstep.run_id")
 
 
-class Record:
-    """The value of a job's lock."""
+def current_run_id() -> str:
+    """Returns the normalized run ID inside a job of `once`. It raises LookupError elsewhere."""
+    return _run_id.get()
 
-    def __init__(self, path: str, data: bytes) -> None:
-        self._path, self._forgotten = path, ""
-        self._runs: dict[str, tuple[str, str]] = {}  # state and host, in the order of the first start
-        header, *lines = (data.decode("latin-1") or _HEADER).removesuffix("\n").split("\n")
-        foreign = "the value of the lock is not a record of run IDs"
-        if header != _HEADER:
-            raise RunRejected(f"{path}: {foreign}: give the job a path of its own", "no_record")
-        for number, line in enumerate(lines, 2):
-            entry = re.fullmatch(f"(started|done|failed) ({_ID}) ({_HOST})", line)
-            if number == 2 and re.fullmatch(f"forgotten {_TIME}", line):
-                self._forgotten = line.split()[1]
-            elif entry and entry[2] not in self._runs and len(self._runs) < _MAX_RUNS:
-                self._runs[entry[2]] = entry[1], entry[3]
+
+class _HolderRequest(Request):
+    """Retries through any outage that the grant survives."""
+
+    def __init__(self, grant: Grant, method: str, body: Json) -> None:
+        self._claim = grant._claim
+        super().__init__(self._claim.core, method, body)
+
+    def deadline(self) -> float:
+        return super().deadline() if self._claim.problem() else math.inf
+
+    def wanted(self) -> bool:
+        return not self.stopped and not self._claim.problem()
+
+
+class _Finish(_HolderRequest):
+    """Continues after a loss or a cancellation, because the job has already ended."""
+
+    def wanted(self) -> bool:
+        return now() < self.deadline()
+
+
+class Attempt:
+    """One call of `once` or `once_async`."""
+
+    def __init__(self, lock: Lock, run_id: RunID, *, retry: bool, rerun: bool, retention: Seconds | None) -> None:
+        check_flags(retry=retry, rerun=rerun)
+        retention_ms = 0 if retention is None else round(seconds("retention", retention, 0.001, DECADE) * 1000)
+        self._options = {"retry": retry, "rerun": rerun, "retentionMs": retention_ms}
+        self._lock, self._nonce = lock, os.urandom(16).hex()
+        self._query = query(lock._terms.paths[0], run_id)
+        self._enclosing: list[Claim] = []
+        self._finish: _Finish | None = None
+        self._succeeded = False
+
+    def run(self, job: Callable[[Grant], object]) -> bool:
+        _check_job(job)
+        if inspect.iscoroutinefunction(job) or inspect.iscoroutinefunction(type(job).__call__):
+            raise TypeError("the job is an `async def`: use once_async")
+        if not blocking(self._is_due)():
+            return False
+        with self._ignoring_late_loss(), self._lock as grant:
+            if not blocking(self._start)(grant):
+                return False
+            try:
+                with self._running(grant):
+                    _check_result(job(grant))
+            finally:
+                blocking(self._wait_until_recorded)()
+        return True
+
+    async def run_async(self, job: Callable[[Grant], Awaitable[object]]) -> bool:
+        _check_job(job)
+        if not await self._is_due():
+            return False
+        with self._ignoring_late_loss():
+            async with self._lock as grant:
+                if not await self._start(grant):
+                    return False
+                try:
+                    with self._running(grant):
+                        result = job(grant)
+                        _check_result(await result if inspect.isawaitable(result) else result)
+                finally:
+                    await self._wait_until_recorded()
+        await self._wait_until_recorded()  # a late loss cancels the first wait
+        return True
+
+    async def _is_due(self) -> bool:
+        """Resolves the run ID, so that it stays the same however long the lock takes."""
+        core = self._lock._get_core()
+        if outer := self._lock._outer(core):
+            self._enclosing = outer.stack()
+        status = await WaitingRequest(core, "RunService/GetRun", self._query, self._lock._terms.wait).send(self._enclosing)
+        self._query = {"path": self._query["path"], "id": status["id"]}
+        return bool(self._options["rerun"]) or status.get("run", {}).get("state") != _SUCCEEDED
+
+    async def _start(self, grant: Grant) -> bool:
+        """Returns False if the run succeeded while this call was waiting for the lock."""
+        core = grant._claim.core
+        body = {**self._query, **self._options, "token": grant.token, "nonce": self._nonce, "host": core.hostname}
+        try:
+            await _HolderRequest(grant, "RunService/StartRun", body).wait()
+            return True
+        except Error as error:
+            grant.check()
+            if error.reason in ("not_holder", "revoked"):
+                raise LockLost(str(error), error.reason) from None
+            if error.reason != "already_run":
+                raise
+            status = await Request(core, "RunService/GetRun", self._query).wait()
+            if "run" not in status:
+                raise
+        run = run_of(status["run"])
+        if run.state == "succeeded":
+            return False
+        reason, problem = ("failed", "has failed") if run.state == "failed" else ("unfinished", "was started and never finished")
+        raise RunRejected(f"not running {run.id!r} of {run.path}: the run {problem} on {run.host}; retry=True runs it again", reason)
+
+    @contextmanager
+    def _running(self, grant: Grant) -> Iterator[None]:
+        """Surrounds the job and reports its outcome. A cancellation or Ctrl-C leaves the run unfinished."""
+        grant.check()  # if the start was slow, the next holder may already be running
+        before = _run_id.set(self._query["id"])
+        try:
+            yield
+        except (Exception, SystemExit) as error:
+            if isinstance(error, SystemExit) and error.code in (0, None):
+                self._report(grant, _SUCCEEDED)
             else:
-                raise RunRejected(f"{path}: {foreign}: correct or remove line {number}", "no_record")
+                with suppress(Error):  # the job's error matters more
+                    self._report(grant, _FAILED)
+            raise
+        finally:
+            _run_id.reset(before)
+        self._report(grant, _SUCCEEDED)
 
-    def is_due(self, run_id: str, retry: bool) -> bool:
-        state, host = self._runs.get(run_id, ("", ""))
-        rejection = f"not running {run_id} of {self._path}: the run"
-        if not state and re.fullmatch(_TIME, run_id) and run_id <= self._forgotten:
-            raise RunRejected(f"{rejection} is older than the record, and may have run: check the clocks of the hosts", "too_old")
-        if state == "failed" and not retry:
-            raise RunRejected(f"{rejection} has failed, on host {host}; retry=True runs it again", "failed")
-        if state == "started" and not retry:
-            raise RunRejected(f"{rejection} was started and never finished, on host {host}; retry=True runs it again", "unfinished")
-        return state != "done"
+    def _report(self, grant: Grant, outcome: str) -> None:
+        # After the loss of its lock or an enclosing one, the job may have returned early.
+        grant.check()
+        for claim in self._enclosing:
+            if loss := claim.loss():
+                raise loss
+        self._finish = _Finish(grant, "RunService/FinishRun", {**self._query, "nonce": self._nonce, "outcome": outcome})
+        self._succeeded = outcome == _SUCCEEDED
 
-    def mark(self, run_id: str, state: str) -> str:
-        """Sets the state of a run ID, and returns the new value of the lock."""
-        host = _native.sockets.gethostname()[:_MAX_HOST]
-        self._runs[run_id] = state, host if re.fullmatch(_HOST, host) else "unknown"
-        if len(self._runs) > _MAX_RUNS:
-            self._drop_first()
-        lines = [_HEADER, f"forgotten {self._forgotten}"] if self._forgotten else [_HEADER]
-        lines += [f"{state} {run_id} {host}" for run_id, (state, host) in self._runs.items()]
-        return "\n".join(lines) + "\n"
+    async def _wait_until_recorded(self) -> None:
+        try:
+            if self._finish:
+                await self._finish.wait()
+        except Error as error:
+            if self._succeeded:
+                raise type(error)(f"the job succeeded, but recording its outcome failed: {error}", error.reason) from None
 
-    def _drop_first(self) -> None:
-        dropped = next(iter(self._runs))
-        del self._runs[dropped]
-        # A run that ran before an earlier one may come from a clock in the future. It must not block all run IDs up to its time.
-        ahead = any(re.fullmatch(_TIME, run_id) and run_id < dropped for run_id in self._runs)
-        if re.fullmatch(_TIME, dropped) and not ahead:
-            self._forgotten = max(self._forgotten, dropped)
+    @contextmanager
+    def _ignoring_late_loss(self) -> Iterator[None]:
+        """Losing the lock after the job has returned does no harm."""
+        try:
+            yield
+        except LockLost:
+            if not self._succeeded:
+                raise
 
 
-def _check(run_id: str, job: object, retry: bool) -> None:
-    check_flags(retry=retry)
-    if not isinstance(run_id, str):
-        raise TypeError(f"a run ID is a str, not {type(run_id).__name__}")
-    if not re.fullmatch(_ID, run_id):
-        raise ValueError(f"invalid run ID {run_id[:100]!r}: want 1 to 80 printable ASCII characters, and no space")
-    if not callable(job) or inspect.isgeneratorfunction(job) or inspect.isasyncgenfunction(job):
-        raise TypeError("the job must be a function, and no generator")
+def _check_job(job: object) -> None:
+    """Finds mistakes before they use up the run ID."""
+    if not callable(job) or any(inspect.isgeneratorfunction(f) or inspect.isasyncgenfunction(f) for f in (job, type(job).__call__)):
+        raise TypeError("the job must be a function, not a generator")
     try:
-        inspect.signature(job, follow_wrapped=False).bind(None)  # a wrong call would use up the run ID
+        inspect.signature(job, follow_wrapped=False).bind(None)
     except TypeError:
         raise TypeError("the job must take one argument, the grant") from None
     except ValueError:
         pass  # some built-in functions have no signature
 
 
-def run(read: Callable[[str], Value], lock: Lock, run_id: str, job: Callable[[Grant], object], retry: bool) -> bool:
-    _check(run_id, job, retry)
-    if inspect.iscoroutinefunction(job):
-        raise TypeError("the job is an `async def`: use once_async")
-    with lock as grant:
-        record = Record(grant.path, read(grant.path).data)
-        if not record.is_due(run_id, retry):
-            return False
-        grant.set_value(record.mark(run_id, "started"))
-        try:
-            grant.check()
-            if inspect.isawaitable(job(grant)):
-                raise TypeError("the job has returned an awaitable: use once_async")
-        except Exception:
-            with suppress(Error):  # the job's error matters more
-                grant.set_value(record.mark(run_id, "failed"))
-            raise
-        grant.set_value(record.mark(run_id, "done"))
-    return True
-
-
-async def run_async(
-    read: Callable[[str], Awaitable[Value]], lock: Lock, run_id: str, job: Callable[[Grant], Awaitable[object]], retry: bool
-) -> bool:
-    _check(run_id, job, retry)
-    async with lock as grant:
-        record = Record(grant.path, (await read(grant.path)).data)
-        if not record.is_due(run_id, retry):
-            return False
-        await grant.set_value_async(record.mark(run_id, "started"))
-        try:
-            grant.check()
-            result = job(grant)
-            if inspect.isawaitable(result):  # a plain function has done its work by now
-                await result
-        except Exception:
-            with suppress(Error):  # the job's error matters more
-                await grant.set_value_async(record.mark(run_id, "failed"))
-            raise
-        await grant.set_value_async(record.mark(run_id, "done"))
-    return True
+def _check_result(result: object) -> None:
+    if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError(f"the job returned a {type(result).__name__} instead of completing its work")

@@ -1,75 +1,102 @@
-"""One rate for many processes. Permits are leases that nobody releases."""
+"""Rate limits. The cluster keeps the token buckets and their queues."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import math
+import os
+import re
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
+from operator import itemgetter
 
 from ._clock import now
-from ._core import Core
-from ._errors import NotAcquired, Rejected
+from ._core import RELEASE_TIMEOUT, Core
+from ._errors import Error, NotAcquired
 from ._host import blocking
-from ._lease import LeaseRequest
-from ._terms import DAY, Seconds, Terms, check_paths, check_wait, seconds
+from ._http import Json
+from ._request import Request, WaitingRequest
+from ._terms import DECADE, Seconds, check_paths, check_wait, seconds
 
-_MAX_LIMIT = 100_000_000
+_MAX_PERMITS = 10**15
 
 
-class _PermitRequest(LeaseRequest):
-    """Only the first few waiters for a rate are sent to the server."""
+@dataclass(frozen=True)
+class RateResult:
+    """The decision on a request. It is truthy only if the permits were charged."""
 
-    async def acquire(self) -> None:
-        waiters, end = self.core.rate_waiters, self.began + self.terms.wait
-        if self.terms.wait:
-            waiters.enter(self, self.terms.paths)
-        try:
-            while not self.stopped and waiters.blocker(self):
-                if now() >= end:
-                    raise NotAcquired("timed out behind earlier calls of this process", "timed_out")
-                await self.holding.changed.wait(end - now())
-            await super().acquire()
-        finally:
-            waiters.leave(self)
+    allowed: bool
+    remaining: int
+    """The permits available to the next caller, at the tightest limiter."""
+    retry_after: float
+    """The seconds until a denied request would be allowed, unless other callers come first."""
+
+    def __bool__(self) -> bool:
+        return self.allowed
 
 
 class RateLimiter:
-    """Hands out the permits of one rate. Threads, tasks and forked processes may share it.
+    """A handle for one token bucket. Threads, tasks and forked processes may share it."""
 
-    Its methods raise Rejected with the reason "permits" if others use the path with another rate.
-    """
+    def __init__(self, get_core: Callable[[], Core], limit: Json) -> None:
+        self._get_core, self._limit = get_core, limit
 
-    def __init__(self, get_core: Callable[[], Core], path: str, limit: int, window: Seconds) -> None:
-        self._get_core, self._path = get_core, check_paths(path)[0]
-        self._limit = _count("limit", limit, _MAX_LIMIT)
-        self._window = seconds("window", window, 0.1, 7 * DAY)
+    def for_key(self, key: str) -> RateLimiter:
+        """Returns a limiter with the same settings and a separate bucket. The key may be untrusted input."""
+        if not isinstance(key, str):
+            raise TypeError(f"a key is a str, not {type(key).__name__}")
+        key = re.sub("[\ud800-\udfff]", lambda lone: f"\ufffd{ord(lone[0]):x}", key)  # UTF-8 has no surrogates
+        return RateLimiter(self._get_core, {**self._limit, "key": key})
+
+    def cost(self, permits: int) -> Charge:
+        """Returns a charge for `Client.take_all`."""
+        return Charge(self, _count("the cost", permits, self._limit["burst"]))
+
+    async def take_async(self, permits: int = 1, *, wait: Seconds | None = 0) -> RateResult:
+        """Charges the permits, or denies the request immediately if its turn would come after `wait`."""
+        return await take_all(self._get_core, [self.cost(permits)], wait)
+
+    take = blocking(take_async)
+
+    async def allow_async(self, permits: int = 1) -> bool:
+        """Charges the permits if they are available now."""
+        return (await self.take_async(permits)).allowed
+
+    allow = blocking(allow_async)
 
     async def wait_async(self, permits: int = 1, *, wait: Seconds | None = None) -> None:
-        """Waits in the lock's queue for the permits. It raises NotAcquired after `wait`."""
-        # The service compares the totals of a lock, but not the TTLs of its leases. So the total of a second lock carries the window.
-        locks = [
-            {"path": self._path, "permits": _count("permits", permits, self._limit), "of": self._limit},
-            {"path": self._path + "/window", "of": self._limit + round(self._window * 1000)},
-        ]
-        request = _PermitRequest(self._get_core(), Terms((self._path,), {}, check_wait(wait)), self._window, locks)
-        try:
-            await request.wait()
-        except Rejected as error:
-            if error.reason != "permits":
-                raise
-            problem = f"{self._path}: the path is in use with another rate than {self._limit} in {self._window:g} seconds"
-            raise Rejected(f"{problem}: give all its users one rate, or give the new rate a new path", error.reason) from None
-        request.keep()
+        """Waits in arrival order for the permits. It raises NotAcquired as soon as `wait` is too short."""
+        result = await self.take_async(permits, wait=wait)
+        if not result:
+            raise NotAcquired(f"{self._limit['path']}: rate limit exceeded, retry after {result.retry_after} s", "rate_limited")
 
     wait = blocking(wait_async)
 
-    async def allow_async(self, permits: int = 1) -> bool:
-        """Acquires the permits if they are free and there are no waiters. Returns whether it succeeded."""
-        with suppress(NotAcquired):
-            await self.wait_async(permits, wait=0)
-            return True
-        return False
+    async def reset_async(self) -> None:
+        """Makes the whole burst available again. It does not affect other keys."""
+        body = {"path": self._limit["path"], "key": self._limit["key"], "requestId": os.urandom(16).hex()}
+        await Request(self._get_core(), "RateLimitService/Reset", body, stays=True).wait()
 
-    allow = blocking(allow_async)
+    reset = blocking(reset_async)
+
+
+@dataclass(frozen=True)
+class Charge:
+    """A number of permits of one limiter. `RateLimiter.cost` creates it."""
+
+    limiter: RateLimiter
+    permits: int
+
+
+def check_limit(path: str, rate: int, period: Seconds, burst: int | None) -> Json:
+    period_ns = round(seconds("period", period, 0.001, DECADE) * 1e9)
+    return {
+        "path": check_paths(path)[0],
+        "key": "",
+        "rate": _count("rate", rate, _MAX_PERMITS),
+        "periodMs": math.ceil(period_ns / 1_000_000),  # rounding down would raise the rate
+        "burst": rate if burst is None else _count("burst", burst, _MAX_PERMITS),
+    }
 
 
 def _count(name: str, value: int, most: int) -> int:
@@ -78,3 +105,61 @@ def _count(name: str, value: int, most: int) -> int:
     if not 1 <= value <= most:
         raise ValueError(f"{name} is {value}: want 1 to {most}")
     return value
+
+
+async def take_all(get_core: Callable[[], Core], charges: Sequence[Charge], wait: Seconds | None) -> RateResult:
+    if not charges or not all(isinstance(charge, Charge) and charge.limiter._get_core == get_core for charge in charges):
+        raise TypeError("take_all needs charges from this client's limiters, such as limiter.cost(1)")
+    limits = [{**charge.limiter._limit, "cost": charge.permits} for charge in charges]
+    response = await _Take(get_core(), limits, check_wait(wait)).send()
+    return RateResult(response["allowed"], int(response["remaining"]), response["retryAfterMs"] / 1000)
+
+
+class _Take(WaitingRequest):
+    """Polls until the server allows or denies the request."""
+
+    stays = True  # only the cluster that charged a request recognizes its retry
+
+    def __init__(self, core: Core, limits: list[Json], wait: float) -> None:
+        first, *others = sorted(limits, key=itemgetter("path"))  # the server routes by the smallest path
+        super().__init__(core, "RateLimitService/Take", {**first, "and": others, "requestId": os.urandom(16).hex(), "poll": True}, wait)
+        self._limiters = tuple({f"rate {limit['path']} {limit['key']}" for limit in limits})
+        self._poll_at = -math.inf
+
+    def heard_at(self) -> float:
+        return max(super().heard_at(), self._poll_at)  # the pause between polls is not an outage
+
+    async def acquire(self) -> None:
+        self.core.unqueued.enter(self, self._limiters)
+        while self.wanted() and self._wait_left() and self.core.unqueued.blocker(self):
+            await self.holding.changed.wait(self._wait_left())
+        if not self._wait_left():  # it needs no place in the queue, so later calls can proceed
+            self.core.unqueued.leave(self)
+        try:
+            while await self._poll():
+                while self.wanted() and now() < self._poll_at:
+                    await self.holding.changed.wait(self._poll_at - now())
+        except Error:
+            if self.stopped and self.terms.wait:
+                await self._withdraw()
+            raise
+
+    async def _poll(self) -> bool:
+        """Returns whether the request is still queued."""
+        left = self._wait_left()
+        self.body["waitMs"] = -1 if left == math.inf else math.ceil(min(left, 2e6) * 1000)
+        try:
+            await super().acquire()
+        finally:
+            self.core.unqueued.leave(self)
+        self.target.link.progress_at, self.target.rejection = now(), None
+        self._poll_at = now() + min(self.response["retryAfterMs"] / 1000, self._wait_left())
+        return bool(self.response.get("queued"))
+
+    async def _withdraw(self) -> None:
+        end = now() + RELEASE_TIMEOUT
+        with suppress(Error):  # its place expires anyway
+            await self.target.link.call(self.method, {**self.body, "withdraw": True}, lambda: now() < end)
+
+    def _wait_left(self) -> float:
+        return max(self.began + self.terms.wait - now(), 0)

@@ -170,13 +170,16 @@ class Target:
             self._router.ask_around(self.link)
         await pause(self._pauses)
 
-    async def call(self, request: Callable[[Link, Wanted], Awaitable[T]], wanted: Wanted) -> T:
-        """Follows the path through moves. A request that gives up because of its second argument must have had no effect."""
+    async def call(self, request: Callable[[Link, Wanted], Awaitable[T]], wanted: Wanted, *, stays: bool = False) -> T:
+        """Follows the path through moves. A request that gives up because of its second argument must have had no effect.
+
+        With `stays`, a request that may have reached a cluster moves on only if that cluster rejects it.
+        """
         left = False
 
         def wanted_here() -> bool:
             nonlocal left
-            left = self.is_outdated()
+            left = self.is_outdated() and not (stays and self.link.has_connected)
             return wanted() and not left
 
         while wanted():

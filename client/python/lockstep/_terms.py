@@ -14,6 +14,7 @@ from ._http import Json
 Seconds = Union[float, timedelta]
 
 DAY = 86_400
+DECADE = 3650 * DAY
 _MAX_VALUE = 4096
 
 

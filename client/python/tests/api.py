@@ -1,4 +1,4 @@
-"""Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts. docs/clients.md lists the cases."""
+"""Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts. docs/client-cases.md lists the cases."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ import unittest
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from datetime import datetime, timezone
 from multiprocessing.pool import ThreadPool
 from pathlib import Path
 from typing import Any
@@ -69,56 +70,85 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         )
         self.assertEqual((ran.returncode, ran.stderr.decode()), (status, ""))
 
-    async def test_once(self) -> None:
-        ran = await asyncio.gather(*(client.once_async(self.path, "a", lambda _: asyncio.sleep(0.02)) for _ in range(4)))
-        self.assertEqual(sum(ran), 1)
+    def run_states(self) -> list[str]:
+        return [run.state for run in client.list_runs(self.path)]
 
-        async def fail(_: lockstep.Grant) -> None:
-            raise KeyError
+    def test_once_finds_mistakes_before_the_start(self) -> None:
+        class AsyncJob:
+            async def __call__(self, _: lockstep.Grant) -> None: ...
 
-        self.assertRaises(TypeError, client.once, self.path, "b", fail)
-        self.assertRaises(TypeError, client.once, self.path, "b", lambda: None)
-        self.assertRaises(ValueError, client.once, self.path, "a b", id)
-        with self.assertRaises(KeyError):
-            await client.once_async(self.path, "b", fail)
-        with self.assertRaisesRegex(lockstep.RunRejected, "has failed"):
-            await client.once_async(self.path, "b", fail)
+        def generator(_: lockstep.Grant) -> Iterator[None]:
+            yield
 
-    def test_once_after_a_loss(self) -> None:
-        def overtaken(_: lockstep.Grant) -> None:
+        for job in asyncio.sleep, AsyncJob(), generator, lambda: None, None:
+            self.assertRaises(TypeError, client.once, self.path, "a", job)
+        self.assertRaises(ValueError, client.once, self.path, datetime.now(), id)
+        self.assertRaises(ValueError, client.once, self.path, "a", id, retention=0)
+        self.assertEqual(self.run_states(), [])
+
+    def test_once_outcomes(self) -> None:
+        self.assertTrue(client.once(self.path, "a", lambda _: False))
+        self.assertRaises(SystemExit, client.once, self.path, "b", lambda _: sys.exit())
+        self.program("lockstep.client.once(path, 'c', lambda _: sys.exit(0))")
+        self.program("lockstep.client.once(path, 'd', lambda _: sys.exit(3))", 3)
+        self.assertRaises(TypeError, client.once, self.path, "e", lambda _: (step for step in "ab"))
+        self.assertRaises(KeyboardInterrupt, client.once, self.path, "f", mock.Mock(side_effect=KeyboardInterrupt))
+        self.program("lockstep.Client(ttl=3).once(path, 'g', lambda _: os.kill(os.getpid(), 9))", -signal.SIGKILL)
+        self.assertRaisesRegex(lockstep.RunRejected, "never finished", client.once, self.path, "g", id)
+        self.assertEqual(self.run_states(), 3 * ["succeeded"] + 2 * ["failed"] + 2 * ["unfinished"])
+        run = client.get_run(self.path, "a")
+        assert run and run.host and abs(datetime.now(timezone.utc) - run.start).total_seconds() < 600
+
+    def test_once_under_a_lost_lock(self) -> None:
+        def stop_early(_: lockstep.Grant) -> None:
+            command("release", outer.path, "--force", "--now")
+            outer.lost.wait()
+
+        with self.assertRaises(LockLost), lock(self.path + "-outer") as outer:
+            client.once(self.path, "a", stop_early)
+        self.assertIn(self.run_states(), (["running"], ["unfinished"]))
+
+    async def test_once_with_a_loss_after_the_job(self) -> None:
+        grants: asyncio.Queue[lockstep.Grant] = asyncio.Queue()
+        attempt = Link.attempt
+
+        async def never_finish(link: Link, method: str, *args: Any) -> Any:
+            if method.endswith("/FinishRun"):
+                raise lockstep.Unavailable("")
+            return await attempt(link, method, *args)
+
+        with mock.patch.object(Link, "attempt", never_finish):
+            ran = asyncio.create_task(client.once_async(self.path, "a", grants.put))
+            grant = await grants.get()
             command("release", self.path, "--force", "--now")
-            command("lock", self.path, "--once", "b", "--", "true")
+            await grant.lost.wait_async()
+        self.assertTrue(await ran)
+        self.assertEqual(self.run_states(), ["succeeded"])
 
-        self.program("lockstep.Client(ttl=3).once(path, 'a', lambda _: os.kill(os.getpid(), 9))", -signal.SIGKILL)
-        self.assertRaisesRegex(lockstep.RunRejected, "never finished", client.once, self.path, "a", id)
-        self.assertRaises(LockLost, client.once, self.path, "a", overtaken, retry=True)
-        self.assertFalse(client.once(self.path, "b", id))
+    def test_run_pages(self) -> None:
+        attempt = Link.attempt
+        for run_id in "abc":
+            client.once(self.path, run_id, id)
 
-    async def test_rate(self) -> None:
-        limiter, began = client.rate_limiter(self.path, 2, 0.5), time.monotonic()
-        await asyncio.gather(limiter.wait_async(), limiter.wait_async(2), asyncio.to_thread(limiter.wait, 2))
-        self.assertGreater(time.monotonic() - began, 0.95)
-        self.assertRaises(ValueError, limiter.allow, 3)
+        def short_pages(link: Link, method: str, body: Any, *args: Any) -> Any:
+            return attempt(link, method, {**body, "limit": 2} if method.endswith("/ListRuns") else body, *args)
 
-        hourly = client.rate_limiter(self.path + "-hourly", 1, 3600)
-        self.assertEqual([await hourly.allow_async(), await hourly.allow_async()], [True, False])
-        with self.assertRaises(NotAcquired):
-            await hourly.wait_async(wait=0.05)
-        with self.assertRaises(asyncio.TimeoutError):
-            await asyncio.wait_for(hourly.wait_async(), 0.2)
-        eventually(lambda: not client.explain(self.path + "-hourly").waiters)
+        with mock.patch.object(Link, "attempt", short_pages):
+            self.assertEqual([run.id for run in client.list_runs(self.path)], ["a", "b", "c"])
+
+    def test_rate_keys(self) -> None:
+        limiter = client.rate_limiter(self.path, 1, 3600)
+        for key in "", "\0", "\ud800", "\ud801", "x" * 50_000:
+            self.assertTrue(limiter.for_key(key).take())
+            self.assertFalse(limiter.for_key(key).take())
+        self.assertRaises(TypeError, limiter.for_key, None)
+        self.assertRaises(TypeError, client.take_all, limiter)
+        self.assertRaises(TypeError, lockstep.Client().take_all, limiter.cost(1))
 
     async def test_rate_with_many_waiters(self) -> None:
-        limiter = client.rate_limiter(self.path, 200, 3600)
-        await limiter.wait_async(200)
-        waiters = asyncio.gather(*(limiter.wait_async() for _ in range(200)))
-        await asyncio.to_thread(eventually, lambda: len(client.explain(self.path).waiters) >= 6)
-        with self.assertRaises(NotAcquired):
-            await limiter.wait_async(wait=0.5)
-        self.assertEqual(len(client.explain(self.path).waiters), 6)
-        self.assertFalse(limiter.allow())
-        command("release", self.path, "--force", "--now")
-        await waiters
+        limiter, began = client.rate_limiter(self.path, 100, 0.5), time.monotonic()
+        await asyncio.gather(asyncio.to_thread(limiter.wait, 100), *(limiter.wait_async() for _ in range(200)))
+        self.assertGreater(time.monotonic() - began, 0.95)
 
     def test_exclusive(self) -> None:
         with lock(self.path) as first:

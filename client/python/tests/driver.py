@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from datetime import datetime
 from queue import SimpleQueue
 from typing import Any
 
@@ -164,10 +165,39 @@ class Call:
         return (await self.client.acquire_lease_async(self.paths[0], **self.options(ttl=float, wait=float))).secret
 
     async def op_once(self) -> int:
-        return int(await self.client.once_async(self.paths[0], self.args["run"], self.work, retry="retry" in self.args))
+        async def job(grant: lockstep.Grant) -> None:
+            await self.work(grant)
+            if "fail" in self.args:
+                raise ValueError(f"run {lockstep.current_run_id()} fails")
+
+        run_id: str | lockstep.Schedule = self.args.get("run", "")
+        if "cron" in self.args:
+            run_id = lockstep.Schedule(**self.options(cron=str, time_zone=str, start=datetime.fromisoformat))
+        options: dict[str, Any] = {"retry": "retry" in self.args, "rerun": "rerun" in self.args, **self.options(retention=float)}
+        return int(await self.client.once_async(self.paths[0], run_id, job, **options))
+
+    async def op_runs(self) -> str:
+        return " ".join(f"{run.path},{run.id},{run.state},{run.attempts}" for run in await self.client.list_runs_async(self.paths[0]))
+
+    async def op_delete(self) -> int:
+        return int(await self.client.delete_run_async(self.paths[0], self.args["run"]))
+
+    def limiter(self, path: str) -> lockstep.RateLimiter:
+        return self.client.rate_limiter(path, **self.options(rate=int, period=float, burst=int)).for_key(self.args.get("key", ""))
 
     async def op_allow(self) -> int:
-        return int(await self.client.rate_limiter(self.paths[0], **self.options(limit=int, window=float)).allow_async())
+        return int(await self.limiter(self.paths[0]).allow_async())
+
+    async def op_take(self) -> str:
+        charges = [self.limiter(path).cost(int(self.args["cost"])) for path in self.paths]
+        result = await self.client.take_all_async(*charges, **self.options(wait=float))
+        return f"{result.allowed:d} {result.remaining} {result.retry_after}"
+
+    async def op_wait(self) -> None:
+        await self.limiter(self.paths[0]).wait_async(**self.options(wait=float))
+
+    async def op_reset(self) -> None:
+        await self.limiter(self.paths[0]).reset_async()
 
     async def op_watch(self) -> None:
         with self.client.watch(self.paths[0], recursive=True, confirm="confirm" in self.args) as events:

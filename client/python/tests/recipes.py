@@ -1,22 +1,14 @@
-"""Makes the calls of e2e/clients_recipes_test.go, one for each argument, and prints their outcomes."""
+"""The Python caller of e2e/clients_recipes_test.go."""
 
 import sys
+from datetime import datetime, timedelta, timezone
 
-from lockstep import Error, Grant, client
+from lockstep import Grant, Schedule, client
 
-
-def call(verb: str, path: str, argument: str) -> bool:
-    def job(_: Grant) -> None:
-        if verb == "fail":
-            raise Error("the job fails", "job")
-
-    if verb == "allow":
-        return client.rate_limiter(path, 3, int(argument)).allow()
-    return client.once(path, argument, job, retry=verb == "retry")
-
-
-for words in sys.argv[1:]:
-    try:
-        print(str(call(*words.split())).lower())
-    except Error as error:
-        print(error.reason)
+job, unix_time, key = sys.argv[1:]
+instant = datetime.fromtimestamp(int(unix_time), timezone(timedelta(hours=-5)))
+runs: list[Grant] = []
+client.once(job, instant, runs.append)
+client.once(job, str(instant), runs.append)
+client.once(job, Schedule("0 * * * *", start=instant + timedelta(seconds=40)), runs.append)
+print("result", len(runs), client.rate_limiter("/shared/rate", 9, timedelta(days=1)).for_key(key).take().remaining)

@@ -1,0 +1,113 @@
+"""Run IDs and run records. The server resolves schedules and normalizes timestamps."""
+
+from __future__ import annotations
+
+from datetime import datetime, timezone
+from typing import NamedTuple, Union
+
+from ._errors import Error
+from ._http import Json
+from ._link import Link, Wanted
+from ._router import MOVES, Router, pause
+from ._routes import Table, is_covered
+from ._terms import check_paths
+
+
+class Schedule(NamedTuple):
+    """Describes when your scheduler starts a job. The run ID is the most recent scheduled time."""
+
+    cron: str
+    """Five fields, such as "0 2 * * *", or a name such as "@daily"."""
+    time_zone: str = "UTC"
+    start: datetime | None = None
+    """When the scheduler started the job. The default is the time of the call. Set it if you retry calls."""
+
+
+RunID = Union[str, datetime, Schedule]
+
+
+class Run(NamedTuple):
+    """The record of a run ID. It describes the latest attempt."""
+
+    path: str
+    id: str
+    state: str
+    """One of "running", "succeeded", "failed" and "unfinished"."""
+    attempts: int
+    token: int
+    principal: str
+    host: str
+    start: datetime
+    """From the server's wall clock, in whole seconds. For display only."""
+    duration: float
+    """In seconds, or 0 while the run is running."""
+
+
+def run_of(message: Json) -> Run:
+    return Run(
+        path=message["path"],
+        id=message["id"],
+        state=message["state"].removeprefix("RUN_STATE_").lower(),
+        attempts=message["attempts"],
+        token=int(message["token"]),
+        principal=message.get("principal", ""),
+        host=message.get("host", ""),
+        start=datetime.fromisoformat(message["startTime"][:19] + "+00:00"),  # Python 3.9 cannot parse all of RFC 3339
+        duration=int(message.get("durationMs", 0)) / 1000,
+    )
+
+
+def query(path: str, run_id: RunID) -> Json:
+    """Returns the body of a GetRun request."""
+    check_paths(path)
+    if isinstance(run_id, Schedule):
+        if not isinstance(run_id.cron, str) or not isinstance(run_id.time_zone, str):
+            raise TypeError('cron and time_zone must be strings, as in Schedule("0 2 * * *", "Europe/Berlin")')
+        start = datetime.now(timezone.utc) if run_id.start is None else run_id.start
+        return {"path": path, "schedule": run_id.cron, "timeZone": run_id.time_zone, "startTime": _timestamp(start)}
+    if not isinstance(run_id, (str, datetime)):
+        raise TypeError(f"a run ID is a str, a datetime or a Schedule, not {type(run_id).__name__}")
+    return {"path": path, "id": run_id if isinstance(run_id, str) else _timestamp(run_id)}
+
+
+def _timestamp(time: datetime) -> str:
+    if not isinstance(time, datetime) or time.utcoffset() is None:
+        raise ValueError(f"{time!r} must be a datetime with a time zone, so that all hosts agree on the instant")
+    return time.astimezone(timezone.utc).isoformat()
+
+
+async def list_runs(router: Router, prefix: str, wanted: Wanted) -> list[Run]:
+    """Lists each cluster's part of the prefix. It starts over unless the parts fit together."""
+    scope, tries = (prefix, True), 0
+    while True:
+        parts = [await _list_at(router, link, prefix, wanted) for link in router.links_for(scope)]
+        if is_covered(scope, [table for _, table in filter(None, parts)]):
+            return sorted((run for runs, _ in filter(None, parts) for run in runs), key=lambda run: run.path)
+        tries += 1
+        await pause(tries)
+
+
+async def _list_at(router: Router, link: Link, prefix: str, wanted: Wanted) -> tuple[list[Run], Table | None] | None:
+    """Returns None if the cluster's routes change during the listing."""
+
+    async def read(after: Json) -> Json:
+        request = {"prefix": prefix, **after}
+        return await link.call("RunService/ListRuns", request, lambda: wanted() and link in router.links_for((prefix, True)))
+
+    try:
+        pages = [await read({})]
+        while pages[-1].get("more"):
+            last = pages[-1]["runs"][-1]
+            pages.append(await read({"afterPath": last["path"], "afterId": last["id"]}))
+    except Error as error:
+        if error.reason in MOVES:
+            await router.fetch(link, replace=True)
+        elif link in router.links_for((prefix, True)):
+            raise
+        return None
+    routes = pages[0]["info"].get("routes")
+    if any(page["info"].get("routes") != routes for page in pages):
+        return None
+    if table := routes and Table(routes):
+        router.offer(table)
+    return [run_of(run) for page in pages for run in page.get("runs", ())], table
