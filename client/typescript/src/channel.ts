@@ -13,6 +13,7 @@ import type { Args, Method, Result } from "./worker/core.js";
 declare const WORKER_SOURCE: string;
 
 const IDLE_CHECK_MS = 10_000;
+const WAITING: Method[] = ["acquire", "acquireLease", "adopt", "resolveRun", "take"];
 
 export const channels = new Set<Channel>();
 let worker: Worker | undefined;
@@ -157,7 +158,7 @@ export class Channel {
     const why = "the client is closed";
     this.ref(1);
     for (const [id, { method }] of [...this.#pending]) {
-      if (["acquire", "acquireLease", "adopt"].includes(method)) void this.#withdraw(id, new errors.ClosedError(why, "closed"), quietUntil);
+      if (WAITING.includes(method)) void this.#withdraw(id, new errors.ClosedError(why, "closed"), quietUntil);
     }
     for (const hold of [...this.holders.values()]) hold.lose(why, "closed");
     await Promise.all([...this.holders.values()].map((hold) => hold.stopped));

@@ -7,14 +7,14 @@ import { find, findOthers } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
 import { deliver, frameOf, warnOfSelfWait } from "./grant.js";
 import { Hold } from "./hold.js";
-import { checkRunId, runOnce } from "./once.js";
+import { Attempt, queryOf, runOf } from "./once.js";
 import * as check from "./options.js";
 import { Frame } from "./owner.js";
 import type { Granted, Terms } from "./protocol.js";
-import { newRateLimiter } from "./rate.js";
+import { RateLimits } from "./rate.js";
 import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
-import type { OnceOptions, Rate, RateLimiter } from "./types.js";
+import type { Charge, Job, OnceOptions, Rate, RateLimiter, RateOptions, RateResult, Run, RunId } from "./types.js";
 
 const MAX_HOST_BYTES = 64;
 
@@ -26,6 +26,7 @@ type AdoptOptions = Pick<LockOptions, "marginMs">;
 
 const { waitMs, ...TRY } = check.LOCK;
 const { within, holdMs, marginMs, link, signal } = check.LOCK;
+const RUN = { retry: check.flag, rerun: check.flag, retentionMs: check.ms(1, check.DECADE_MS) };
 
 const debug = debuglog("lockstep");
 const DEFAULT_LOGGER: Logger = {
@@ -40,6 +41,7 @@ const abandoned = new FinalizationRegistry<Channel>((channel) => channel.closeWh
 /** Uses one cluster, with one session and a few connections for all its locks. An idle client does not keep the process alive. */
 export class Client implements AsyncDisposable {
   readonly #options: ClientOptions;
+  readonly #rateLimits = new RateLimits(() => this.#running());
   #config?: Config;
   #channel?: Channel;
   #closed = false;
@@ -95,24 +97,58 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Runs the job under the lock and returns true, or returns false if the run is done already. The lock's value records the last 32
-   * run IDs. A run ID has 1 to 80 printable ASCII characters, and no space. If it has failed or was never finished, this rejects with a
-   * RunRejectedError, or runs it again with `retry`.
+   * Runs the job under the lock and returns true, or returns false if the run has already succeeded.
+   * If the last attempt failed or never finished, it rejects with a RunRejectedError.
    */
-  once(path: string, runId: string, job: Work<unknown>): Promise<boolean>;
-  once(path: string, runId: string, options: OnceOptions, job: Work<unknown>): Promise<boolean>;
-  async once(path: string, runId: string, ...args: unknown[]): Promise<boolean> {
-    const known = { retry: check.flag, waitMs, within, holdMs, marginMs, signal };
-    const [{ retry = false, ...options }, job] = check.optionsAndWork<OnceOptions, Work<unknown>>(args, known);
-    check.text(path, "a path");
-    checkRunId(runId);
+  once(path: string, runId: RunId, job: Job): Promise<boolean>;
+  once(path: string, runId: RunId, options: OnceOptions, job: Job): Promise<boolean>;
+  async once(path: string, runId: RunId, ...args: unknown[]): Promise<boolean> {
+    const [options, job] = check.optionsAndWork<OnceOptions, Job>(args, { ...RUN, waitMs, within, holdMs, marginMs, signal });
     if (!job) throw new TypeError("once needs a callback, the job");
-    return await this.lock(path, options, async (grant) => runOnce(grant, await this.getValue(path), runId, retry, job));
+    const query = queryOf(path, runId);
+    const terms = check.termsOf(path, options, this.#options);
+    if (this.#closed) await this.#delayClosedError();
+    const channel = this.#running();
+    const { id, run } = await channel.request("resolveRun", [terms, query], { signals: [options.signal, options.within?.signal] });
+    if (run && runOf(run).state === "succeeded" && !options.rerun) return false;
+    let ran = false;
+    const work = async (grant: Grant) => {
+      ran = await new Attempt(channel, grant, id).run(job, options);
+    };
+    await deliver(this.#acquire(terms, options), work, terms).catch((error) => {
+      if (!ran) throw error; // losing the lock after the job has returned does no harm
+    });
+    return ran;
   }
 
-  /** Returns a limiter that gives all processes together at most `limit` permits in any window. It sends nothing yet. */
+  /** Returns the record of a run ID, if it has one. */
+  async getRun(path: string, runId: RunId): Promise<Run | null> {
+    const { run } = await this.#running().call("send", "RunService/GetRun", queryOf(path, runId));
+    return run ? runOf(run) : null;
+  }
+
+  /** Returns the runs at and below a path. A job's named runs come first, then its scheduled runs, oldest first. */
+  async listRuns(prefix: string): Promise<Run[]> {
+    check.text(prefix, "a path");
+    return (await this.#running().call("listRuns", prefix)).map(runOf);
+  }
+
+  /** Deletes a record so that its ID can run again, and returns whether it existed. It needs the force permission. */
+  async deleteRun(path: string, runId: RunId): Promise<boolean> {
+    const run = await this.getRun(path, runId);
+    // The token keeps a delayed retry from deleting a later attempt.
+    if (run) await this.#running().call("send", "RunService/DeleteRun", { path, id: run.id, token: String(run.token) });
+    return !!run;
+  }
+
+  /** Returns a token bucket that all processes share. To change a limit, use new settings with the same path. */
   rateLimiter(path: string, rate: Rate): RateLimiter {
-    return newRateLimiter(path, rate, (terms, ttlMs, signal) => this.#lease(terms, ttlMs, signal));
+    return this.#rateLimits.limiter(path, rate);
+  }
+
+  /** Like `RateLimiter.take`, for up to 8 limiters in one cluster. It applies all charges or none. */
+  takeAll(charges: readonly Charge[], options?: RateOptions): Promise<RateResult> {
+    return this.#rateLimits.takeAll(charges, options);
   }
 
   /** Returns who leads an election now. */
@@ -268,7 +304,7 @@ export class Client implements AsyncDisposable {
   }
 
   async #acquire(terms: Terms, { within, signal }: LockOptions): Promise<Frame> {
-    if (this.#closed) await Promise.all([this.#quietUntil, nextTurn()]); // a loop that retries must not starve the event loop
+    if (this.#closed) await this.#delayClosedError();
     const channel = this.#running();
     signal?.throwIfAborted();
     const frame = within ? frameOf(within, channel).nest(terms) : new Frame();
@@ -283,6 +319,10 @@ export class Client implements AsyncDisposable {
       throw error;
     }
     return frame;
+  }
+
+  async #delayClosedError(): Promise<void> {
+    await Promise.all([this.#quietUntil, nextTurn()]); // a loop that retries must not starve the event loop
   }
 
   #running(): Channel {

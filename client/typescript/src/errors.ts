@@ -22,17 +22,17 @@ export class ClosedError extends LockstepError {}
 /** The program must not rely on the lock any longer. */
 export class LockLostError extends LockstepError {}
 
-/** The record of `once` forbids the run. The reason is "unfinished", "failed", "too_old" or "no_record". */
-export class RunRejectedError extends LockstepError {}
-
 /** The service has rejected the request. */
 export class RejectedError extends LockstepError {}
 
-/** Others have the lock, and the wait is over. A later attempt may succeed. */
+/** Others have the lock or the permits, and the wait is over. A later attempt may succeed. */
 export class NotAcquiredError extends RejectedError {}
 
 /** The request would wait forever: for its own caller, or for others that wait for the caller. */
 export class DeadlockError extends NotAcquiredError {}
+
+/** The job's history prevents the run. The reason is "failed", "unfinished" or "run_too_old". */
+export class RunRejectedError extends RejectedError {}
 
 /** The value no longer has the version that the write expects. */
 export class ValueChangedError extends RejectedError {}

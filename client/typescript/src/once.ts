@@ -1,90 +1,100 @@
-// Runs a job once per run ID. client/DESIGN.md describes the record, which the clients of all languages share.
+// Runs a job at most once per run ID. The cluster keeps the records and decides whether a run may start.
 
-import { hostname } from "node:os";
-import { RunRejectedError } from "./errors.js";
+import { randomUUID } from "node:crypto";
+import { types } from "node:util";
+import type { Channel } from "./channel.js";
+import { LockLostError, type LockstepError, RunRejectedError, UnavailableError } from "./errors.js";
+import { frameOf } from "./grant.js";
+import type { Hold } from "./hold.js";
 import * as check from "./options.js";
-import type { Grant, Value, Work } from "./types.js";
+import type { Grant, Job, OnceOptions, Run, RunId } from "./types.js";
+import type { Json } from "./worker/http.js";
 
-const HEADER = "lockstep runs 1";
-const MAX_RUNS = 32;
-const MAX_HOST = 32;
-const ID = /^[!-~]{1,80}$/;
-const HOST = /^[!-~]{1,32}$/;
-const STATE = /^(started|done|failed)$/;
-const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/;
+const SCHEDULE = { cron: check.text, timeZone: check.text, start: check.date };
 
-/** The value of a job's lock. */
-class RunRecord {
-  readonly #path: string;
-  /** In the order of the first start. */
-  readonly #runs = new Map<string, { state: string; host: string }>();
-  #forgotten = "";
+/** Returns the body of a GetRun request. The server resolves schedules and normalizes timestamps. */
+export function queryOf(path: string, runId: RunId): Json {
+  check.text(path, "a path");
+  if (typeof runId === "string") return { path, id: runId };
+  if (types.isDate(runId)) return { path, id: runId.toISOString() };
+  if (!runId?.cron) throw new TypeError('a run ID must be a string, a Date, or a schedule such as { cron: "0 2 * * *" }');
+  const { cron, timeZone, start = new Date() } = check.checkOptions(runId, SCHEDULE);
+  return { path, schedule: cron, timeZone, startTime: start.toISOString() };
+}
 
-  constructor(path: string, data: Uint8Array) {
-    this.#path = path;
-    const [header, ...lines] = (Buffer.from(data).toString("latin1") || HEADER).replace(/\n$/, "").split("\n");
-    const foreign = (hint: string) =>
-      new RunRejectedError(`${path}: the value of the lock is not a record of run IDs: ${hint}`, "no_record");
-    if (header !== HEADER) throw foreign("give the job a path of its own");
-    for (const [i, line] of lines.entries()) {
-      const words = line.split(" ");
-      const [state = "", runId = "", host = ""] = words;
-      const isRun = words.length === 3 && STATE.test(state) && ID.test(runId) && HOST.test(host);
-      if (i === 0 && words.length === 2 && state === "forgotten" && TIME.test(runId)) this.#forgotten = runId;
-      else if (isRun && !this.#runs.has(runId) && this.#runs.size < MAX_RUNS) this.#runs.set(runId, { state, host });
-      else throw foreign(`correct or remove line ${i + 2}`);
+export function runOf({ path, id, state, attempts, token, principal = "", host = "", startTime, durationMs = 0 }: Json): Run {
+  const times = { start: new Date(startTime), durationMs: Number(durationMs) };
+  return { path, id, state: state.slice("RUN_STATE_".length).toLowerCase(), attempts, token: BigInt(token), principal, host, ...times };
+}
+
+/** The part of a `once` call that holds the lock. */
+export class Attempt {
+  readonly #nonce = randomUUID();
+  /** The job's lock and the enclosing ones. */
+  readonly #holds: Hold[];
+
+  constructor(
+    readonly channel: Channel,
+    readonly grant: Grant,
+    readonly id: string,
+  ) {
+    this.#holds = frameOf(grant, channel).holds();
+  }
+
+  /** Returns false if the run succeeded while this call was waiting for the lock. */
+  async run(job: Job, options: OnceOptions): Promise<boolean> {
+    if (!(await this.#start(options))) return false;
+    this.grant.check(); // if the start was slow, the next holder may already be running
+    try {
+      if (types.isGeneratorObject(await job(this.grant, this.id))) throw new TypeError("the job returned a generator instead of running");
+    } catch (error) {
+      await this.#finish("failed").catch(() => {}); // the job's error matters more
+      throw error;
+    }
+    await this.#finish("succeeded");
+    return true;
+  }
+
+  async #start({ retry, rerun, retentionMs = 0 }: OnceOptions): Promise<boolean> {
+    const { channel, grant, id } = this;
+    const { path, token, signal } = grant;
+    const body = { path, id, token: String(token), nonce: this.#nonce, retry, rerun, retentionMs: Math.ceil(retentionMs) };
+    try {
+      await channel.request("startRun", [check.termsOf(path, {}, {}), body], { signals: [signal] });
+      return true;
+    } catch (error) {
+      grant.check();
+      const { message, reason } = error as LockstepError;
+      if (["not_holder", "revoked"].includes(reason)) throw new LockLostError(message, reason);
+      const earlier = reason === "already_run" && (await channel.call("send", "RunService/GetRun", { path, id })).run;
+      if (!earlier) throw error;
+      const run = runOf(earlier);
+      if (run.state === "succeeded") return false;
+      throw rejectionOf(run);
     }
   }
 
-  isDue(runId: string, retry: boolean): boolean {
-    const { state, host } = this.#runs.get(runId) ?? {};
-    const rejection = (why: string, reason: string) =>
-      new RunRejectedError(`not running ${runId} of ${this.#path}: the run ${why}`, reason);
-    if (!state && TIME.test(runId) && runId <= this.#forgotten) {
-      throw rejection("is older than the record, and may have run: check the clocks of the hosts", "too_old");
+  /** Retries through any outage that the grant survives. */
+  async #finish(outcome: "succeeded" | "failed"): Promise<void> {
+    const { channel, grant, id } = this;
+    // After the loss of its lock or an enclosing one, the job may have returned early.
+    const frame = frameOf(grant, channel);
+    const loss = frame.problem() ?? frame.holds().find((hold) => this.#holds.includes(hold) && hold.loss())?.loss();
+    if (loss) throw loss;
+    const body = { path: grant.path, id, nonce: this.#nonce, outcome: `RUN_STATE_${outcome.toUpperCase()}` };
+    for (;;) {
+      try {
+        return await channel.call("send", "RunService/FinishRun", body);
+      } catch (error) {
+        if (error instanceof UnavailableError && !frame.problem()) continue;
+        const { constructor, message, reason } = error as LockstepError;
+        throw new (constructor as typeof LockstepError)(`the job ${outcome}, but recording its outcome failed: ${message}`, reason);
+      }
     }
-    const rest = `on host ${host}; the option retry runs it again`;
-    if (state === "failed" && !retry) throw rejection(`has failed, ${rest}`, "failed");
-    if (state === "started" && !retry) throw rejection(`was started and never finished, ${rest}`, "unfinished");
-    return state !== "done";
-  }
-
-  /** Sets the state of a run ID, and returns the new value of the lock. */
-  mark(runId: string, state: "started" | "done" | "failed"): string {
-    const host = hostname().slice(0, MAX_HOST);
-    this.#runs.set(runId, { state, host: HOST.test(host) ? host : "unknown" });
-    if (this.#runs.size > MAX_RUNS) this.#dropFirst();
-    const lines = this.#forgotten ? [HEADER, `forgotten ${this.#forgotten}`] : [HEADER];
-    for (const [id, run] of this.#runs) lines.push(`${run.state} ${id} ${run.host}`);
-    return `${lines.join("\n")}\n`;
-  }
-
-  #dropFirst(): void {
-    const [dropped = "", ...kept] = this.#runs.keys();
-    this.#runs.delete(dropped);
-    // A run that ran before an earlier one may come from a clock in the future. It must not block all run IDs up to its time.
-    const ahead = kept.some((runId) => TIME.test(runId) && runId < dropped);
-    if (TIME.test(dropped) && !ahead && dropped > this.#forgotten) this.#forgotten = dropped;
   }
 }
 
-export function checkRunId(runId: string): void {
-  check.text(runId, "a run ID");
-  if (!ID.test(runId)) throw new RangeError("a run ID must have 1 to 80 printable ASCII characters, and no space");
-}
-
-/** Runs the job if the run is due, and returns whether it was. The value must have been read under the grant. */
-export async function runOnce(grant: Grant, value: Value, runId: string, retry: boolean, job: Work<unknown>): Promise<boolean> {
-  const record = new RunRecord(grant.path, value.data);
-  if (!record.isDue(runId, retry)) return false;
-  await grant.setValue(record.mark(runId, "started"));
-  try {
-    grant.check();
-    await job(grant);
-  } catch (error) {
-    await grant.setValue(record.mark(runId, "failed")).catch(() => {}); // the job's error matters more
-    throw error;
-  }
-  await grant.setValue(record.mark(runId, "done"));
-  return true;
+function rejectionOf({ path, id, state, host }: Run): RunRejectedError {
+  const [reason, problem] = state === "failed" ? ["failed", "has failed"] : ["unfinished", "was started and never finished"];
+  return new RunRejectedError(`not running "${id}" of ${path}: the run ${problem} on ${host}; retry: true runs it again`, reason);
 }

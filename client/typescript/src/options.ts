@@ -1,9 +1,11 @@
 // Checks arguments, because JavaScript does not. No error contains a value, which may be a secret.
 
+import { types } from "node:util";
 import type { Mode, Terms } from "./protocol.js";
 import type { ClientOptions, LockOptions } from "./types.js";
 
 export const DAY_MS = 86_400_000;
+export const DECADE_MS = 3650 * DAY_MS;
 export const DEFAULT_TTL_MS = 30_000;
 const MAX_VALUE = 4096;
 
@@ -25,6 +27,7 @@ export function ms(least: number, most: number): Check {
 /** The server rejects a whole request for a lone surrogate, and all watches share one request. */
 export const text = must("a string of valid Unicode", (value) => typeof value === "string" && !/\p{Surrogate}/u.test(value));
 export const flag = must("true or false", (value) => typeof value === "boolean");
+export const date = must("a Date", types.isDate);
 export const version = must("a bigint", (value) => typeof value === "bigint" || Number.isSafeInteger(value));
 const bytes = must("a string or a Uint8Array", (value) => typeof value === "string" || ArrayBuffer.isView(value));
 const integer = must("an integer", Number.isSafeInteger);

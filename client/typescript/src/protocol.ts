@@ -23,8 +23,6 @@ export type Mode = { mode: "MODE_EXCLUSIVE" | "MODE_SHARED" | "MODE_PERMIT"; per
 export interface Terms {
   paths: string[];
   mode: Mode;
-  /** For the permits of a rate: counting locks, in place of exclusive ones at `paths`. */
-  locks?: { path: string; permits: number; of: number }[];
   waitMs: number;
   holdMs?: number;
   marginMs: number;
@@ -33,10 +31,14 @@ export interface Terms {
   /** In base64. */
   value?: string;
   reentrant?: boolean;
+  /** Wait through any outage. */
   campaign?: boolean;
   link?: string;
   traceparent?: string;
 }
+
+/** A rate limiter with its settings, and the permits to charge. */
+export type Limit = { path: string; key: string; rate: number; periodMs: number; burst: number; cost: number };
 
 /** What can change about a grant. */
 export interface GrantState {

@@ -1,53 +1,75 @@
-// One rate for many processes. Permits are leases that nobody releases.
+// Rate limits. The cluster keeps the token buckets and their queues.
 
-import { NotAcquiredError, RejectedError } from "./errors.js";
+import { randomUUID } from "node:crypto";
+import type { Channel } from "./channel.js";
+import { NotAcquiredError } from "./errors.js";
 import * as check from "./options.js";
-import type { Terms } from "./protocol.js";
-import type { Rate, RateLimiter } from "./types.js";
+import type { Limit } from "./protocol.js";
+import type { Charge, Rate, RateLimiter, RateOptions, RateResult } from "./types.js";
 
-const MAX_LIMIT = 100_000_000;
+const MAX_PERMITS = 1e15;
 
 const count = (most: number) => (value: unknown, name: string) => {
   if (typeof value !== "number" || !Number.isInteger(value)) throw new TypeError(`${name} must be an integer`);
   if (value < 1 || value > most) throw new RangeError(`${name} is ${value}: want 1 to ${most}`);
 };
 
-const RATE = { limit: count(MAX_LIMIT), windowMs: check.ms(100, 7 * check.DAY_MS) };
+const RATE = { rate: count(MAX_PERMITS), periodMs: check.ms(1, check.DECADE_MS), burst: count(MAX_PERMITS) };
+const OPTIONS = { waitMs: check.LOCK.waitMs, signal: check.LOCK.signal };
 
-type AcquireLease = (terms: Terms, ttlMs: number, signal?: AbortSignal) => Promise<unknown>;
+/** The rate limiters of one client. */
+export class RateLimits {
+  readonly #limits = new WeakMap<Charge, Limit>();
 
-export function newRateLimiter(path: string, rate: Rate, lease: AcquireLease): RateLimiter {
-  check.text(path, "a path");
-  const { limit, windowMs } = check.checkOptions(rate, RATE);
-  RATE.limit(limit, "limit"); // both are required
-  RATE.windowMs(windowMs, "windowMs");
+  constructor(readonly channel: () => Channel) {}
 
-  const wait: RateLimiter["wait"] = async (permits = 1, options = {}) => {
-    count(limit)(permits, "permits");
-    const { waitMs, signal } = check.checkOptions(options, { waitMs: check.LOCK.waitMs, signal: check.LOCK.signal });
-    // The service compares the totals of a lock, but not the TTLs of its leases. So the total of a second lock carries the window.
-    const locks = [
-      { path, permits, of: limit },
-      { path: `${path}/window`, permits: 1, of: limit + Math.round(windowMs) },
-    ];
-    try {
-      await lease({ ...check.termsOf(path, { waitMs }, {}), locks }, windowMs, signal);
-    } catch (error) {
-      if (!(error instanceof RejectedError) || error.reason !== "permits") throw error;
-      const problem = `${path}: the path is in use with another rate than ${limit} in ${windowMs} ms`;
-      throw new RejectedError(`${problem}: give all its users one rate, or give the new rate a new path`, error.reason);
-    }
-  };
-
-  async function allow(permits = 1): Promise<boolean> {
-    try {
-      await wait(permits, { waitMs: 0 });
-      return true;
-    } catch (error) {
-      if (error instanceof NotAcquiredError) return false;
-      throw error;
-    }
+  limiter(path: string, settings: Rate): RateLimiter {
+    check.text(path, "a path");
+    const { rate, periodMs, burst = rate } = check.checkOptions(settings, RATE);
+    RATE.rate(rate, "rate"); // both are required
+    RATE.periodMs(periodMs, "periodMs");
+    return this.#limiter({ path, key: "", rate, periodMs: Math.ceil(periodMs), burst }); // rounding down would raise the rate
   }
 
-  return { wait, allow };
+  async takeAll(charges: readonly Charge[], options: RateOptions = {}): Promise<RateResult> {
+    const { waitMs = 0, signal } = check.checkOptions(options, OPTIONS);
+    const limits = [charges].flat().map((charge) => this.#limits.get(charge));
+    if (!limits.length || !limits.every((limit) => !!limit)) {
+      throw new TypeError("takeAll needs charges from this client's limiters, such as [limiter.cost(1)]");
+    }
+    const terms = check.termsOf(limits.map(({ path }) => path), { waitMs }, {});
+    const { allowed, remaining, retryAfterMs } = await this.channel().request("take", [terms, limits], { signals: [signal] });
+    return { allowed, remaining, retryAfterMs };
+  }
+
+  /** The methods work without `this`. */
+  #limiter(limit: Omit<Limit, "cost">): RateLimiter {
+    const { path, key, burst } = limit;
+    const limiter: RateLimiter = {
+      forKey: (key) => this.#limiter({ ...limit, key: encodeKey(key) }),
+      cost: (permits) => {
+        count(burst)(permits, "the cost");
+        const charge = { limiter, permits };
+        this.#limits.set(charge, { ...limit, cost: permits });
+        return charge;
+      },
+      take: async (permits = 1, options) => this.takeAll([limiter.cost(permits)], options),
+      allow: async (permits) => (await limiter.take(permits)).allowed,
+      wait: async (permits, options = {}) => {
+        const { waitMs = Infinity, signal } = check.checkOptions(options, OPTIONS);
+        const { allowed, retryAfterMs } = await limiter.take(permits, { waitMs, signal });
+        if (!allowed) throw new NotAcquiredError(`${path}: rate limit exceeded, retry after ${retryAfterMs} ms`, "rate_limited");
+      },
+      reset: async () => {
+        await this.channel().call("send", "RateLimitService/Reset", { path, key, requestId: randomUUID() }, { stays: true });
+      },
+    };
+    return limiter;
+  }
+}
+
+/** Escapes lone surrogates, which UTF-8 cannot represent. */
+function encodeKey(key: string): string {
+  if (typeof key !== "string") throw new TypeError("a key must be a string");
+  return key.replace(/\p{Surrogate}/gu, (lone) => `\ufffd${lone.charCodeAt(0).toString(16)}`);
 }

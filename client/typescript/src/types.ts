@@ -165,22 +165,89 @@ export interface LockEvent {
   readonly reason: string;
 }
 
+/** Describes when your scheduler starts a job. The run ID is the most recent scheduled time. */
+export interface Schedule {
+  /** Five fields, such as "0 2 * * *", or a name such as "@daily". */
+  cron: string;
+  /** The scheduler's IANA time zone, such as "Europe/Berlin". The default is UTC. */
+  timeZone?: string;
+  /** When the scheduler started the job. The default is the time of the call. Set it if you retry calls. */
+  start?: Date;
+}
+
+/** A name, a scheduled time, or a schedule. All spellings of one instant are the same run. */
+export type RunId = string | Date | Schedule;
+
+/** The work of one run. It gets the normalized run ID, and succeeds unless it throws or rejects. */
+export type Job = (grant: Grant, runId: string) => unknown;
+
 export interface OnceOptions extends Pick<LockOptions, "waitMs" | "within" | "holdMs" | "marginMs" | "signal"> {
-  /** Repeat a run that has failed or was never finished. The job must then be safe to repeat. */
+  /** Run again if the last attempt failed or never finished. The job must be safe to repeat. */
   retry?: boolean;
+  /** Run again even after a success. Every call with this option runs the job. */
+  rerun?: boolean;
+  /** Delete the record this long after the run ends. A named ID can then run again. */
+  retentionMs?: number;
 }
 
+/** The record of a run ID. It describes the latest attempt. */
+export interface Run {
+  readonly path: string;
+  readonly id: string;
+  readonly state: "running" | "succeeded" | "failed" | "unfinished";
+  readonly attempts: number;
+  readonly token: bigint;
+  readonly principal: string;
+  readonly host: string;
+  /** From the server's wall clock. For display only. */
+  readonly start: Date;
+  /** 0 while the run is running. */
+  readonly durationMs: number;
+}
+
+/** The settings of a token bucket, which refills with `rate` permits per period. */
 export interface Rate {
-  /** How many permits any window may have: from 1 to 100,000,000. */
-  limit: number;
-  /** From 100 to a week. */
-  windowMs: number;
+  rate: number;
+  periodMs: number;
+  /** The bucket's size. The default is `rate`. */
+  burst?: number;
 }
 
-/** Its methods reject with a RejectedError with the reason "permits" if others use the path with another rate. */
+export interface RateOptions {
+  /** Deny the request immediately if its turn would come later. The default is 0, or forever for `wait`. */
+  waitMs?: number;
+  /** Withdraws the request. */
+  signal?: AbortSignal;
+}
+
+/** The decision on a request. Check `allowed`, because the object itself is always truthy. */
+export interface RateResult {
+  /** Whether the permits were charged. A denied request charges nothing. */
+  readonly allowed: boolean;
+  /** The permits available to the next caller, at the tightest limiter. */
+  readonly remaining: number;
+  /** When a denied request would be allowed, unless other callers come first. */
+  readonly retryAfterMs: number;
+}
+
+/** A number of permits of one limiter. `RateLimiter.cost` creates it. */
+export interface Charge {
+  readonly limiter: RateLimiter;
+  readonly permits: number;
+}
+
+/** A handle for one token bucket. By default, a call charges one permit. */
 export interface RateLimiter {
-  /** Waits in the lock's queue for permits, by default one. */
-  wait(permits?: number, options?: Pick<LockOptions, "waitMs" | "signal">): Promise<void>;
-  /** Acquires the permits if they are free and there are no waiters. Returns whether it succeeded. */
+  /** Returns a limiter with the same settings and a separate bucket. The key may be untrusted input. */
+  forKey(key: string): RateLimiter;
+  /** Charges the permits if they are available now. */
   allow(permits?: number): Promise<boolean>;
+  /** Like `allow`, but returns the full result, and can wait. */
+  take(permits?: number, options?: RateOptions): Promise<RateResult>;
+  /** Waits in arrival order for the permits. It rejects with a NotAcquiredError as soon as `waitMs` is too short. */
+  wait(permits?: number, options?: RateOptions): Promise<void>;
+  /** Returns a charge for `Client.takeAll`. */
+  cost(permits: number): Charge;
+  /** Makes the whole burst available again. It does not affect other keys. */
+  reset(): Promise<void>;
 }

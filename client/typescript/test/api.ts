@@ -1,4 +1,4 @@
-// Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts. docs/clients.md lists the cases.
+// Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts. docs/client-cases.md lists the cases.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -441,43 +441,50 @@ test("a stale read fails over", async (t) => {
 
 test("once", async () => {
   const path = "/typescript/once";
-  let runs = 0;
-  const ran = await Promise.all([1, 2, 3, 4].map(() => client.once(path, "a", () => sleep(20, runs++))));
-  assert.deepEqual([runs, ran.filter(Boolean).length], [1, 1]);
-  await assert.rejects(client.once(path, "a b", () => {}), RangeError);
-
-  program(`await new Client({ ttlMs: 3000 }).once("${path}", "b", () => process.kill(process.pid, "SIGKILL"))`, "SIGKILL");
-  await assert.rejects(client.once(path, "b", () => {}), { name: "RunRejectedError", reason: "unfinished" });
-  const overtaken = () => {
-    command("release", path, "--force", "--now");
-    command("lock", path, "--once", "c", "--", "true");
-  };
-  await assert.rejects(client.once(path, "b", { retry: true }, overtaken), LockLostError);
-  assert.equal(await client.once(path, "c", () => {}), false);
+  function* generator() {}
+  await assert.rejects(client.once(path, "a", generator), TypeError);
+  await assert.rejects(client.once(path, new Date(NaN), () => {}), RangeError);
+  await assert.rejects(client.once(path, Date.now() as never, () => {}), TypeError);
+  await assert.rejects(client.once(path, { cron: "@daily", timezone: "CET" } as never, () => {}), TypeError);
+  assert.equal(await client.once(path, "a", () => false), true);
+  await assert.rejects(client.once(path, "b", () => Promise.reject()));
+  await assert.rejects(client.once(path, "c", () => generator()), TypeError);
+  program(`await new Client({ ttlMs: 3000 }).once("${path}", "d", () => process.kill(process.pid, "SIGKILL"))`, "SIGKILL");
+  await assert.rejects(client.once(path, "d", () => {}), { name: "RunRejectedError", reason: "unfinished" });
+  const runs = await client.listRuns(path);
+  assert.deepEqual(runs.map(({ state }) => state), ["succeeded", "failed", "failed", "unfinished"]);
+  assert(runs[0].host && Math.abs(Date.now() - runs[0].start.getTime()) < 600_000);
 });
 
-test("rate", async () => {
-  const [limiter, began] = [client.rateLimiter("/typescript/rate", { limit: 2, windowMs: 500 }), performance.now()];
-  await Promise.all([limiter.wait(), limiter.wait(2), limiter.wait(2)]);
-  assert(performance.now() - began > 950);
-  await assert.rejects(limiter.allow(3), RangeError);
-  assert.throws(() => client.rateLimiter("/typescript/rate", { limit: 2 } as never), TypeError);
+test("once under a lost lock", async () => {
+  const [path, outer] = ["/typescript/interrupted", await lock("/typescript/enclosing")];
+  const stopEarly = async () => {
+    command("release", outer.path, "--force", "--now");
+    await eventually(() => outer.signal.aborted);
+  };
+  await assert.rejects(client.once(path, "a", { within: outer }, stopEarly), LockLostError);
+  await assert.rejects(outer.release(), LockLostError);
+  assert.match((await client.getRun(path, "a"))!.state, /running|unfinished/);
+});
 
-  const hourly = client.rateLimiter("/typescript/hourly", { limit: 1, windowMs: 3_600_000 });
-  assert.deepEqual([await hourly.allow(), await hourly.allow()], [true, false]);
-  await assert.rejects(hourly.wait(1, { waitMs: 50 }), NotAcquiredError);
-  await assert.rejects(hourly.wait(1, { signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
+test("run pages", async () => {
+  const paths = Array.from({ length: 1001 }, (_, i) => `/typescript/pages/${1000 + i}`);
+  for (let i = 0; i < paths.length; i += 50) await Promise.all(paths.slice(i, i + 50).map((path) => client.once(path, "a", () => {})));
+  assert.deepEqual((await client.listRuns("/typescript/pages")).map(({ path }) => path), paths);
+});
+
+test("rate keys", async () => {
+  const limiter = client.rateLimiter("/typescript/keys", { rate: 1, periodMs: 3_600_000 });
+  for (const { allow } of ["", "\0", "\ud800", "\ud801", "x".repeat(50_000)].map(limiter.forKey)) {
+    assert.deepEqual([await allow(), await allow()], [true, false]);
+  }
+  assert.throws(() => limiter.forKey(undefined as never), TypeError);
+  assert.throws(() => client.rateLimiter("/typescript/keys", { rate: 2 } as never), TypeError);
+  await assert.rejects(new Client().takeAll([limiter.cost(1)]), TypeError);
 });
 
 test("rate with many waiters", async () => {
-  const path = "/typescript/waiters";
-  const limiter = client.rateLimiter(path, { limit: 200, windowMs: 3_600_000 });
-  await limiter.wait(200);
-  const waiters = Promise.all(Array.from({ length: 200 }, () => limiter.wait()));
-  await eventually(async () => (await client.explain(path)).waiters.length);
-  await assert.rejects(limiter.wait(1, { waitMs: 500 }), NotAcquiredError);
-  assert.equal((await client.explain(path)).waiters.length, 1);
-  assert.equal(await limiter.allow(), false);
-  command("release", path, "--force", "--now");
-  await waiters;
+  const [limiter, began] = [client.rateLimiter("/typescript/waiters", { rate: 100, periodMs: 500 }), performance.now()];
+  await Promise.all([limiter.wait(100), ...Array.from({ length: 200 }, () => limiter.wait())]);
+  assert(performance.now() - began > 950);
 });

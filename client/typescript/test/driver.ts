@@ -58,6 +58,11 @@ class Call {
   ms = (name: string) => (name in this.args ? Math.round(Number(this.args[name]) * 1000) : undefined);
   emit = (event: string) => print(`${this.id} ${event}`);
 
+  limiter = (path = this.paths[0]) => {
+    const rate = { rate: this.number("rate")!, periodMs: this.ms("period")!, burst: this.number("burst") };
+    return this.client.rateLimiter(path, rate).forKey(this.args.key ?? "");
+  };
+
   run = async () => {
     try {
       this.emit(`ok ${(await operations[this.op](this)) ?? ""}`);
@@ -118,10 +123,27 @@ const operations: Record<string, (call: Call) => unknown> = {
   async lease({ client, paths, ms, canceler: { signal } }) {
     return (await client.acquireLease(paths, { ttlMs: ms("ttl")!, waitMs: ms("wait"), signal })).secret;
   },
-  once: ({ client, paths, args, work }) => client.once(paths[0], args.run, { retry: "retry" in args }, work).then(Number),
-  async allow({ client, paths, number, ms }) {
-    return Number(await client.rateLimiter(paths[0], { limit: number("limit")!, windowMs: ms("window")! }).allow());
+
+  async once({ client, paths, args, ms, work }) {
+    const runId = args.run ?? { cron: args.cron, timeZone: args.time_zone, start: args.start ? new Date(args.start) : undefined };
+    const options = { retry: "retry" in args, rerun: "rerun" in args, retentionMs: ms("retention") };
+    const ran = await client.once(paths[0], runId, options, async (grant, id) => {
+      await work(grant);
+      if ("fail" in args) throw new RangeError(`run ${id} fails`);
+    });
+    return Number(ran);
   },
+  runs: async ({ client, paths }) => (await client.listRuns(paths[0])).map((run) => [run.path, run.id, run.state, run.attempts]).join(" "),
+  delete: ({ client, paths, args }) => client.deleteRun(paths[0], args.run).then(Number),
+
+  allow: ({ limiter }) => limiter().allow().then(Number),
+  async take({ client, paths, limiter, number, ms }) {
+    const charges = paths.map((path) => limiter(path).cost(number("cost")!));
+    const { allowed, remaining, retryAfterMs } = await client.takeAll(charges, { waitMs: ms("wait") });
+    return `${Number(allowed)} ${remaining} ${retryAfterMs / 1000}`;
+  },
+  wait: ({ limiter, ms, canceler: { signal } }) => limiter().wait(1, { waitMs: ms("wait"), signal }),
+  reset: ({ limiter }) => limiter().reset(),
 
   async watch(call) {
     const options = { recursive: true, confirm: "confirm" in call.args, signal: call.canceler.signal };

@@ -1,12 +1,11 @@
-// Makes the calls of e2e/clients_recipes_test.go, one for each argument, and prints their outcomes.
+// The TypeScript caller of e2e/clients_recipes_test.go.
 
-import { client, LockstepError } from "lockstep-client";
+import { client } from "lockstep-client";
 
-function call([verb, path, argument]: string[]): Promise<boolean> {
-  if (verb === "allow") return client.rateLimiter(path, { limit: 3, windowMs: Number(argument) * 1000 }).allow();
-  return client.once(path, argument, { retry: verb === "retry" }, () => {
-    if (verb === "fail") throw new LockstepError("the job fails", "job");
-  });
-}
-
-for (const words of process.argv.slice(2)) console.log(`${await call(words.split(" ")).catch((error) => error.reason)}`);
+const [job, unixTime, key] = process.argv.slice(2);
+const instant = new Date(Number(unixTime) * 1000);
+let runs = 0;
+await client.once(job, instant, () => runs++);
+await client.once(job, { cron: "0 * * * *", start: new Date(instant.getTime() - 2000) }, () => runs++);
+const { remaining } = await client.rateLimiter("/shared/rate", { rate: 9, periodMs: 86_400_000 }).forKey(key).take();
+console.log(`result ${runs} ${remaining}`);

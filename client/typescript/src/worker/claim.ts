@@ -1,4 +1,4 @@
-// What locks, leases and adoptions have in common: call order, deadlines and cleanup.
+// What locks, leases, adoptions and rate limits have in common: call order, deadlines and cleanup.
 
 import { left, now } from "../clock.js";
 import { LockstepError, NotAcquiredError, UnavailableError } from "../errors.js";
@@ -92,7 +92,7 @@ export abstract class Claim {
   }
 
   /** Reports whether later calls for the same path must stay in the client. */
-  protected blocksLine(): boolean {
+  #blocksLine(): boolean {
     return !this.holding.queued || !!this.holding.state.ended;
   }
 
@@ -118,7 +118,7 @@ export abstract class Claim {
   #firstBlocking(key: string, before?: Claim): Claim | undefined {
     for (const claim of this.context.lines.get(key) ?? []) {
       if (claim === before) return undefined;
-      if (claim.blocksLine()) return claim;
+      if (claim.#blocksLine()) return claim;
     }
   }
 

@@ -2,14 +2,17 @@
 
 import { budget } from "../budget.js";
 import { RejectedError } from "../errors.js";
-import { type Granted, type Message, RELEASE_PATIENCE_MS, type Settings, type Terms } from "../protocol.js";
+import { type Granted, type Limit, type Message, RELEASE_PATIENCE_MS, type Settings, type Terms } from "../protocol.js";
 import { SessionClaim } from "./acquire.js";
 import type { Claim, Context } from "./claim.js";
+import type { Json } from "./http.js";
 import { Adoption, LeaseRequest } from "./lease.js";
 import type { Link, Wanted } from "./link.js";
 import { Merge } from "./merge.js";
 import { explain, getValue } from "./reads.js";
+import { Take, WaitingRequest } from "./request.js";
 import { Router, Target } from "./router.js";
+import { listRuns } from "./runs.js";
 import { Session } from "./session.js";
 import { within } from "./signal.js";
 
@@ -98,6 +101,30 @@ export class Core implements Context {
     return this.#routed(path, (link, wanted) => explain(link, path, wanted));
   }
 
+  /** Sends an idempotent request to the cluster that owns its path. */
+  send(_: number, method: string, body: Json, options?: { stays: boolean }) {
+    const target = new Target(this.router, body.path);
+    return this.#inTime(target, (wanted) => target.call((link, wantedHere) => link.call(method, body, wantedHere), wanted, options));
+  }
+
+  take(id: number, terms: Terms, limits: Limit[]) {
+    return this.#responseTo(id, new Take(this, terms, limits));
+  }
+
+  resolveRun(id: number, terms: Terms, query: Json) {
+    return this.#responseTo(id, new WaitingRequest(this, terms, "RunService/GetRun", query));
+  }
+
+  /** It has no deadline. The caller withdraws it if the lock is lost. */
+  startRun(id: number, terms: Terms, run: Json) {
+    const body = { ...run, host: this.settings.host };
+    return this.#responseTo(id, new WaitingRequest(this, { ...terms, campaign: true }, "RunService/StartRun", body));
+  }
+
+  listRuns(_: number, prefix: string) {
+    return this.#inTime(new Target(this.router, prefix), (wanted) => listRuns(this.router, prefix, wanted));
+  }
+
   async watch(id: number, path: string, recursive: boolean) {
     this.#watches.set(id, new Merge(this.router, [path, recursive]));
     return id;
@@ -129,6 +156,12 @@ export class Core implements Context {
     const { state, fences } = holding; // not a copy, so the result includes every update until it is sent
     holding.onUpdate = () => this.announce({ kind: "grant", id, state });
     return { state, fences, mode: terms.mode, marginMs: terms.marginMs, session: session?.number ?? 0 };
+  }
+
+  async #responseTo(id: number, request: WaitingRequest): Promise<Json> {
+    await this.#begin(id, request);
+    this.#claims.delete(id);
+    return request.response;
   }
 
   #routed<T>(path: string, request: (link: Link, wantedHere: Wanted, wanted: Wanted) => Promise<T>): Promise<T> {

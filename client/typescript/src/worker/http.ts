@@ -42,6 +42,10 @@ const BY_REASON: Record<string, typeof errors.LockstepError> = {
   version: errors.ValueChangedError,
   moved: errors.RejectedError,
   moving: errors.RejectedError,
+  already_run: errors.RejectedError,
+  run_active: errors.RejectedError,
+  run_unknown: errors.RejectedError,
+  run_too_old: errors.RunRejectedError,
 };
 const BY_CODE: Record<string, typeof errors.LockstepError> = {
   unauthenticated: errors.DeniedError,

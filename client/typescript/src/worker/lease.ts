@@ -9,7 +9,6 @@ import { Claim, type Context } from "./claim.js";
 import { type Json, TRACEPARENT } from "./http.js";
 import { type Link, reasonOf, type Wanted } from "./link.js";
 import { isMove } from "./router.js";
-import { TIMED_OUT } from "./session.js";
 
 const ENDED = ["lease_ended", "lease_unknown", "not_holder", "revoked"];
 const TICK_MS = 250;
@@ -35,20 +34,12 @@ export class LeaseRequest extends Claim {
     terms: Terms,
     readonly ttlMs: number,
   ) {
-    super(context, terms, terms.locks && terms.waitMs ? [`rate ${terms.paths}`] : terms.paths);
-  }
-
-  /** A rate can have any number of waiters. They have their own line, and only the first waits on the server. */
-  protected override blocksLine(): boolean {
-    return !!this.terms.locks || super.blocksLine();
+    super(context, terms);
   }
 
   protected async obtain(): Promise<void> {
-    while (this.wanted() && this.head() !== this) {
-      if (this.head().holding.queued && this.waitLeftMs() <= 0) throw TIMED_OUT;
-      await this.changed.wait(Math.max(this.waitLeftMs(), TICK_MS));
-    }
-    if (this.waitLeftMs() <= 0 && !this.terms.locks) this.leaveLines(); // it needs no queue position
+    while (this.wanted() && this.head() !== this) await this.changed.wait(Math.max(this.waitLeftMs(), TICK_MS));
+    if (this.waitLeftMs() <= 0) this.leaveLines(); // it needs no queue position
     while (this.wanted()) {
       const response = await this.#poll();
       const lease = response?.queued ? await this.#waitInQueue() : response;
@@ -98,9 +89,9 @@ export class LeaseRequest extends Claim {
   }
 
   #request(): Json {
-    const { locks, paths, waitMs, link, traceparent } = this.terms;
+    const { paths, waitMs, link, traceparent } = this.terms;
     const { label, host } = this.context.settings;
-    const [first, ...and] = locks ?? paths.map((path) => ({ path }));
+    const [first, ...and] = paths.map((path) => ({ path }));
     const rest = Math.round(Math.min(Math.max(this.waitLeftMs(), 1), 2e9));
     const times = { ttlMs: Math.round(this.ttlMs), waitMs: waitMs === Infinity ? -1 : waitMs && rest };
     return { ...first, and, ...times, secret: this.secret, label, host, link, [TRACEPARENT]: traceparent };

@@ -75,6 +75,11 @@ export class Link {
     this.#know(config.endpoints);
   }
 
+  /** Until this is true, the link has sent only status requests. */
+  get hasConnected(): boolean {
+    return !!this.#node;
+  }
+
   unavailable(): UnavailableError {
     const none = this.federated ? `no node of cluster ${this.cluster}` : "no node";
     return new UnavailableError(`${none} has served the request; see \`lockstep status\`: ${this.#failures() || "no answer in time"}`);

@@ -160,12 +160,15 @@ export class Target {
     await pause(this.#pauses);
   }
 
-  /** Follows the path through moves. A request that gives up because of its second argument must have had no effect. */
-  async call<T>(request: (link: Link, wantedHere: Wanted) => Promise<T>, wanted: Wanted): Promise<T> {
+  /**
+   * Follows the path through moves. A request that gives up because of its second argument must have had no effect.
+   * With `stays`, a request that may have reached a cluster moves on only if that cluster rejects it.
+   */
+  async call<T>(request: (link: Link, wantedHere: Wanted) => Promise<T>, wanted: Wanted, { stays = false } = {}): Promise<T> {
     while (wanted()) {
       let left = false;
       const wantedHere = () => {
-        left = this.isOutdated();
+        left = this.isOutdated() && !(stays && this.link.hasConnected);
         return wanted() && !left;
       };
       try {
