@@ -4,14 +4,14 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strconv"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
@@ -20,56 +20,47 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// recipeCaller makes calls such as "once /job 1" in one language, and returns their outcomes.
-type recipeCaller func(calls ...string) []string
-
-// callRecipe does what recipes.py and recipes.ts do for one argument.
-func callRecipe(ctx context.Context, c *client.Client, call string) string {
-	words := strings.Fields(call)
-	verb, path, argument := words[0], words[1], words[2]
-	job := func(context.Context, *client.Grant) error { return map[string]error{"fail": assert.AnError}[verb] }
-	var result bool
-	var err error
-	switch verb {
-	case "allow":
-		window, _ := time.ParseDuration(argument + "s") // Allow rejects 0
-		result, err = ratelimit.New(c, path, 3, window).Allow(ctx, 1)
-	case "retry":
-		result, err = once.Do(ctx, c, path, argument, job, once.WithRetry())
-	default:
-		result, err = once.Do(ctx, c, path, argument, job)
-	}
-	for kind, outcome := range map[error]string{
-		nil: strconv.FormatBool(result), assert.AnError: "job",
-		once.ErrFailed: "failed", once.ErrUnfinished: "unfinished", once.ErrTooOld: "too_old",
-	} {
-		if errors.Is(err, kind) {
-			return outcome
+// clientsShareRunsAndRateLimits has each language run one instant in its own spellings, and charge one
+// limit. For Python and TypeScript, every other response is lost.
+func clientsShareRunsAndRateLimits(t *testing.T, c *harness.Cluster, all []installedClient) {
+	const key = "../zoë/🔒"
+	var requests atomic.Int64
+	env := tamper(t, c, func(w http.ResponseWriter, r *http.Request, forward forwarder) {
+		isRecipe := strings.Contains(r.URL.Path, ".RunService/") || strings.Contains(r.URL.Path, ".RateLimitService/")
+		if isRecipe && requests.Add(1)%2 == 1 {
+			forward(r.Context(), httptest.NewRecorder())
+			panic(http.ErrAbortHandler)
 		}
-	}
-	return err.Error()
-}
+		forward(r.Context(), w)
+	})
+	own, instant := c.Client(t), time.Now().Truncate(time.Hour).In(time.FixedZone("CET", 3600))
 
-func clientsShareRecordsAndRates(t *testing.T, c *harness.Cluster, all []installedClient) {
-	own := c.Client(t)
-	callers := []recipeCaller{func(calls ...string) (outcomes []string) {
-		for _, call := range calls {
-			outcomes = append(outcomes, callRecipe(t.Context(), own, call))
+	// A caller returns how often its job ran, and the remaining permits.
+	callers := []func(job string) string{func(job string) string {
+		runs := 0
+		for _, id := range []string{instant.Format(time.RFC3339), instant.String()} {
+			_, err := once.Do(t.Context(), own, job, id, func(context.Context, *client.Grant) error {
+				runs++
+				return nil
+			})
+			require.NoError(t, err)
 		}
-		return outcomes
+		result, err := ratelimit.New(own, "/shared/rate", 9, 24*time.Hour).ForKey(key).Take(t.Context(), 1, 0 /* wait */)
+		require.NoError(t, err)
+		return fmt.Sprint(runs, result.Remaining)
 	}}
 	for _, l := range all {
-		callers = append(callers, func(calls ...string) []string {
-			p := l.start(t, c.Data, nil, "recipes", calls...)
+		callers = append(callers, func(job string) string {
+			p := l.start(t, "", env, "recipes", job, fmt.Sprint(instant.Unix()), key)
 			require.Zero(t, p.Wait(t), p.Output())
-			return p.Lines()
+			return p.Line(t, "result ")
 		})
 	}
-	for i, call := range callers {
-		assert.Equal(t, []string{"true", "true"}, call(fmt.Sprint("once /shared/job ", i), "allow /shared/rate 3600"))
-	}
-	for _, call := range callers {
-		assert.Equal(t, []string{"false", "false", "false"}, call("once /shared/job 0", "once /shared/job 1", "once /shared/job 2"))
-		assert.Equal(t, []string{"false", "false"}, call("allow /shared/rate 3600", "allow /shared/rate 60"))
+	remaining := 9
+	for first := range callers {
+		for i, runs := range []int{1, 0, 0} {
+			remaining--
+			require.Equal(t, fmt.Sprint(runs, remaining), callers[(first+i)%len(callers)](fmt.Sprint("/shared/job-", first)))
+		}
 	}
 }

@@ -65,7 +65,7 @@ func TestClients(t *testing.T) {
 			t.Run(l.name+" credentials", func(t *testing.T) { l.provesWhoItIs(t, c) })
 			t.Run(l.name+" interrupt", func(t *testing.T) { l.withdrawsAtCtrlC(t, c) })
 		}
-		t.Run("recipes", func(t *testing.T) { clientsShareRecordsAndRates(t, c, all) })
+		t.Run("recipes", func(t *testing.T) { clientsShareRunsAndRateLimits(t, c, all) })
 	})
 }
 

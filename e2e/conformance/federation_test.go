@@ -21,7 +21,7 @@ import (
 	"lockstep/internal/testenv"
 )
 
-const generousRate = "limit=1000 window=0.1"
+const generousRate = "rate=1000 period=0.1"
 
 // runFederated runs a scenario on the clusters a, b and c. Clients are configured with a only.
 func runFederated(t *testing.T, body func(*scenario, harness.Federation)) {
@@ -113,6 +113,18 @@ func TestCallsAreRedirectedOnce(t *testing.T) {
 		s.awaitUnused("/calls/a")
 		worker.Start("adopt secret=%s", secret).Expect("error LockLost")
 		worker.Start("adopt secret=x%s", secret).Expect("error LockLost")
+	})
+}
+
+func TestRunListCoversAllClusters(t *testing.T) {
+	runFederated(t, func(s *scenario, _ harness.Federation) {
+		c := s.open("")
+		c.complete("once /x/job run=a")
+		c.complete("once /y/job run=b")
+		s.move("/x", "b")
+		require.Equal(s, "/x/job,a,succeeded,1 /y/job,b,succeeded,1", c.Do("runs /"))
+		s.move("/x", "c")
+		require.Equal(s, "/x/job,a,succeeded,1", c.Do("runs /x/job"))
 	})
 }
 
@@ -232,12 +244,32 @@ func TestWatchSurvivesAMoveWhileAClusterIsDown(t *testing.T) {
 	})
 }
 
+// Only the former owner can recognize the retry, so the client must not send it to the new one.
+func TestRetryAfterAMoveIsChargedOnce(t *testing.T) {
+	runFederated(t, func(s *scenario, _ harness.Federation) {
+		const charge, peek = "/x/rate burst=3", "/x/rate burst=3 cost=3"
+		network := s.newNetwork()
+		c, other := s.open("timeout=60", network.env...), s.open("")
+		s.move("/b", "b")
+		c.Do("get /b") // loads the routing table
+		c.takeHourly(charge)
+		network.delayResponses()
+		retried := c.Start("wait %s %s", charge, hourly)
+		harness.Eventually(s.T, "the charge", func() bool { return strings.Contains(other.takeHourly(peek), "remaining=1") })
+		s.move("/x", "b")
+		c.Do("get /x") // finds the new owner
+		network.heal()
+		retried.Expect("ok")
+		require.Contains(s, other.takeHourly(peek), "remaining=1")
+	})
+}
+
 // The former owner is frozen, whether or not the client has ever connected to it.
 func TestStaleRoutingTableHeals(t *testing.T) {
 	runFederated(t, func(s *scenario, f harness.Federation) {
 		for _, calls := range []struct{ before, after string }{
 			{"lock /old/a wait=0", "lock /old/a wait=0"},
-			{"get /old/a", "allow /old/rate " + generousRate},
+			{"get /old/a", "lease /old/leased ttl=1"},
 			{"get /old/a", "get /old/a"},
 			{"sync", "lock /old/a wait=0"},
 			{"sync", "allow /old/rate " + generousRate},

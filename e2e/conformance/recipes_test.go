@@ -3,12 +3,18 @@
 package conformance
 
 import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
 	"lockstep/internal/localcluster"
+	"lockstep/internal/testenv"
 )
 
 func TestValuesAreFenced(t *testing.T) {
@@ -61,21 +67,119 @@ func TestJobRunsOnce(t *testing.T) {
 	run(t, func(s *scenario) {
 		c := s.open("")
 		job, duplicate := c.Hold("once /job run=a"), c.Start("once /job run=a")
+		s.awaitWaiters("/job", 1)
+		job.Send("write value=progress").Expect("ok")
 		job.Release()
 		duplicate.Expect("ok 0")
-		interrupted := c.Hold("once /job run=b")
-		s.cli("release /job --force --now")
-		c.Start("once /job run=b").Expect("error RunRejected unfinished")
+		require.Equal(s, "progress", c.Do("get /job"))
+
+		failing := c.Hold("once /job run=b fail")
+		require.Equal(s, "0", c.Do("once /job run=a"), "a skip needs no lock")
+		c.Start("delete /job run=b").Expect("error Rejected run_active")
+		failing.Send("release")
+		failing.Expect("error Rejected")
+		c.Start("once /job run=b").Expect("error RunRejected failed")
 		c.Hold("once /job run=b retry").Release()
-		interrupted.ReleaseLost()
+		require.Equal(s, "0", c.Do("once /job run=b retry"))
+		c.Hold("once /job run=b rerun").Release()
+		require.Equal(s, "/job,a,succeeded,1 /job,b,succeeded,3", c.Do("runs /"))
+
+		require.Equal(s, "1", c.Do("delete /job run=a"))
+		require.Equal(s, "0", c.Do("delete /job run=a"))
+		c.Hold("once /job run=a").Release()
 	})
+}
+
+// The job returns normally after it was told to stop, so it may have skipped some of its work.
+func TestInterruptedJobDoesNotSucceed(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		job := c.Hold("once /job run=a")
+		s.cli("release /job --force --now")
+		harness.Eventually(s.T, "the loss", func() bool { return strings.HasPrefix(job.Send("check").Next(), "error LockLost") })
+		job.ReleaseLost()
+		c.Start("once /job run=a").Expect("error RunRejected unfinished")
+		c.Hold("once /job run=a retry").Release()
+	})
+}
+
+func TestScheduledJob(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		scheduled := time.Now().UTC().Truncate(time.Hour).Add(-150 * time.Minute) // a full hour in Kolkata
+		id, late := scheduled.Format(time.RFC3339), scheduled.Add(50*time.Minute).Format("2006-01-02T15:04:05-07:00")
+		job := c.Hold("once /job cron=@hourly time_zone=Asia/Kolkata start=%s fail", late)
+		job.Send("release")
+		require.Contains(s, job.Expect("error Rejected"), "run "+id+" fails")
+		c.Start("once /job run=%s", id).Expect("error RunRejected failed")
+
+		c.Hold("once /job run=%s retry retention=0.001", id).Release()
+		harness.Eventually(s.T, "the end of the retention", func() bool { return c.Do("runs /job") == "" })
+		c.Start("once /job run=%s", id).Expect("error RunRejected run_too_old")
+		c.Hold("once /job cron=@hourly").Release()
+		for _, invalid := range []string{"cron=@never", "cron=@daily time_zone=Mars", "cron=@daily start=2001-01-01T00:00:00+00:00"} {
+			c.Start("once /job %s", invalid).Expect("error Rejected invalid")
+		}
+	})
+}
+
+// hourly refills too slowly to affect a test.
+const hourly = "rate=1 period=3600"
+
+// takeHourly returns the result of `take`, with the retry time in whole hours.
+func (c Client) takeHourly(request string) string {
+	c.t.Helper()
+	words := strings.Fields(c.Do("take cost=1 %s %s", hourly, request))
+	seconds, err := strconv.ParseFloat(words[2], 64)
+	require.NoError(c.t, err)
+	return fmt.Sprintf("allowed=%s remaining=%s retry=%vh", words[0], words[1], math.Round(seconds/3600))
 }
 
 func TestRateLimit(t *testing.T) {
 	run(t, func(s *scenario) {
 		c := s.open("")
-		for _, want := range []string{"1", "1", "0"} {
-			require.Equal(s, want, c.Do("allow /rate limit=2 window=3600"))
+		for _, step := range []struct{ request, want string }{
+			{"/a burst=3 cost=2", "allowed=1 remaining=1 retry=0h"},
+			{"/a burst=3 cost=3 wait=600", "allowed=0 remaining=1 retry=2h"},
+			{"/a burst=3 cost=3 key=../ü", "allowed=1 remaining=0 retry=0h"},
+			{"/b /a burst=3 cost=2", "allowed=0 remaining=1 retry=1h"},
+			{"/b /a burst=3", "allowed=1 remaining=0 retry=0h"},
+			{"/b burst=5", "allowed=1 remaining=3 retry=0h"},
+		} {
+			require.Equal(s, step.want, c.takeHourly(step.request), step.request)
+		}
+		c.Do("reset /a key=../ü %s", hourly)
+		require.Equal(s, "1", c.Do("allow /a key=../ü %s", hourly))
+		require.Equal(s, "0", c.Do("allow /a %s", hourly))
+		c.Start("wait /a wait=600 %s", hourly).Expect("error NotAcquired rate_limited")
+		for _, invalid := range []string{"cost=0", "cost=2", "rate=0", "period=0", "burst=0", "/c"} {
+			c.Start("take /c cost=1 %s %s", hourly, invalid).Expect("error Rejected")
+		}
+		for range 3 {
+			c.Do("wait /c rate=1 period=0.1")
+		}
+		require.Empty(s, s.holders("/"))
+	})
+}
+
+func TestRateLimitWaitersAreServedInOrder(t *testing.T) {
+	testenv.Slow(t, "waits for a poll")
+	run(t, func(s *scenario) {
+		c := s.open("timeout=4") // shorter than the pause between polls
+		c.Do("wait /a %s", hourly)
+		waiters := make([]*Call, 20)
+		for i := range waiters {
+			waiters[i] = c.Start("wait /a %s", hourly)
+			c.Do("sync")
+		}
+		harness.Eventually(s.T, "a full queue", func() bool { return strings.HasSuffix(c.takeHourly("/a"), "retry=21h") })
+		waiters[0].Send("cancel")
+		waiters[0].Expect("error Canceled")
+		c.Do("reset /a %s", hourly)
+		waiters[1].Expect("ok")
+		c.Do("close")
+		for _, w := range waiters[2:] {
+			w.Expect("error Closed")
 		}
 	})
 }

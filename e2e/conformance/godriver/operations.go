@@ -12,8 +12,6 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/election"
-	"lockstep/client/once"
-	"lockstep/client/ratelimit"
 )
 
 func (c *call) run(ctx context.Context) (result any, err error) {
@@ -98,10 +96,6 @@ func (c *call) runOnClient(ctx context.Context, cl *client.Client) (any, error) 
 		options := given(c, map[string]client.ValueOption{"if_version": client.IfVersion(client.Version(c.number("if_version")))})
 		version, err := cl.SetValue(ctx, c.paths[0], []byte(c.args["value"]), options...)
 		return uint64(version), err
-	case "once":
-		return digit(once.Do(ctx, cl, c.paths[0], c.args["run"], c.work, given(c, map[string]once.Option{"retry": once.WithRetry()})...))
-	case "allow":
-		return digit(ratelimit.New(cl, c.paths[0], c.number("limit"), c.duration("window")).Allow(ctx, 1))
 	case "watch":
 		return "", c.watch(ctx, cl)
 	case "observe":
@@ -113,14 +107,7 @@ func (c *call) runOnClient(ctx context.Context, cl *client.Client) (any, error) 
 		}
 		return "", ctx.Err()
 	}
-	return "", errors.ErrUnsupported
-}
-
-func digit(yes bool, err error) (int, error) {
-	if yes {
-		return 1, err
-	}
-	return 0, err
+	return c.runRecipe(ctx, cl)
 }
 
 // given returns the options whose arguments the request has.
