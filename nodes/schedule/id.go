@@ -24,10 +24,13 @@ var timestamp = regexp.MustCompile(`(?i)^(?P<year>\d{4})-?(?P<month>\d\d)-?(?P<d
 
 // Normalize returns the run that a caller's ID identifies. All spellings of one instant give the
 // same run, which is also the one that Resolve returns for it. Any other ID, including a plain date,
-// is a name: Normalize neither changes nor validates it.
+// is a name: Normalize does not change it, and the engine limits its length.
 //
 // now is the node's wall clock. Every error describes invalid input, and is meant for the user.
 func Normalize(id string, now time.Time) (Run, error) {
+	if id != strings.TrimSpace(id) { // "v1\n" from a file would run separately from "v1"
+		return Run{}, fmt.Errorf("run ID %.100q begins or ends with whitespace: remove it", id)
+	}
 	local, offset, ok := splitTimestamp(id)
 	if !ok {
 		return Run{ID: id}, nil
@@ -54,7 +57,7 @@ func splitTimestamp(id string) (local, offset string, ok bool) {
 	if len(id) > maxTimestamp {
 		return "", "", false
 	}
-	match := timestamp.FindStringSubmatch(strings.TrimSpace(id))
+	match := timestamp.FindStringSubmatch(id)
 	if match == nil {
 		return "", "", false
 	}

@@ -10,7 +10,6 @@ import (
 var newYearSpellings = []string{
 	"2027-01-01T00:00:00Z",
 	"2027-01-01t00:00:00z",
-	"2027-01-01T00:00:00Z\n",
 	"2027-01-01T00:00:00+00:00",             // Python
 	"2026-12-31 19:00:00-05:00",             // Python's str
 	"2027-01-01T00:00:00.000Z",              // JavaScript
@@ -49,8 +48,9 @@ func TestNamesAreUnchanged(t *testing.T) {
 	}
 }
 
-func TestInvalidTimestamps(t *testing.T) {
+func TestInvalidIDs(t *testing.T) {
 	for id, want := range map[string]string{
+		"v1\n":                    "whitespace",
 		"2027-01-01T00:00:00":     "without a time zone",
 		"2027-01-01 00:00":        "without a time zone",
 		"2027-01-01 00:00:00 CST": "without a time zone",
