@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -212,13 +213,13 @@ func (j *job) beginRun(ctx context.Context) (due bool, err error) {
 
 // finishRun records the outcome of the job's run, if it has one. A command that exits with 0 after a
 // stop signal may have left work undone. Its run fails, and finishRun returns the signal as an error.
-func (j *job) finishRun(ctx context.Context, succeeded bool) (interrupted error) {
+func (j *job) finishRun(ctx context.Context, succeeded bool, interrupt syscall.Signal) (interrupted error) {
 	r := j.flags.once
 	if r == nil {
 		return nil
 	}
-	if succeeded && ctx.Err() != nil {
-		succeeded, interrupted = false, context.Cause(ctx)
+	if succeeded && interrupt != 0 {
+		succeeded, interrupted = false, cli.SignalError{Signal: interrupt}
 		j.failed = true
 		j.out.Notef("run %s was interrupted by a signal, and counts as failed", r.id)
 	}

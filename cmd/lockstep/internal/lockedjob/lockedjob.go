@@ -59,6 +59,8 @@ type Outcome struct {
 	// Lost: the command was told to stop or killed because validity was about to end, or its guard process was killed. It
 	// is not set if the command had ended by itself by then.
 	Lost bool
+	// Interrupt is the first stop signal, such as SIGTERM, that arrived while the command ran, or 0.
+	Interrupt syscall.Signal
 }
 
 // LookPath finds an executable as a shell does. It returns a NotFoundError or ErrNotExecutable if it fails.
@@ -100,6 +102,13 @@ func (e NotFoundError) Error() string { return "command not found: " + string(e)
 // returns an error only if it could not start the command. Run takes over the signal handling of the
 // process, so only one Run may be active at a time.
 func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
+	interrupts := make(chan os.Signal, 1)
+	for _, sig := range guard.ForwardedSignals() {
+		if sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2 {
+			signal.Notify(interrupts, sig)
+		}
+	}
+	defer signal.Stop(interrupts)
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, append(guard.ForwardedSignals(), syscall.SIGCONT)...)
 	defer signal.Stop(signals)
@@ -120,7 +129,12 @@ func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
 	if cfg.Started != nil {
 		cfg.Started(process.Has)
 	}
-	return r.watch(), nil
+	outcome := r.watch()
+	signal.Stop(interrupts) // waits for a signal in delivery, which may have reached the command first
+	if len(interrupts) > 0 {
+		outcome.Interrupt = (<-interrupts).(syscall.Signal)
+	}
+	return outcome, nil
 }
 
 // startError explains why the system did not start the command.
