@@ -85,7 +85,7 @@ var specificExits = []exitRule{
 	{certs.ErrNoIdentity, ExitNotPermitted, "use a certificate with a name that the nodes accept: see docs/certificates.md"},
 	{once.ErrUnfinished, ExitRecord, "check what that attempt left behind; to run it again: --once ID --retry"},
 	{once.ErrFailed, ExitRecord, "to run it again: --once ID --retry"},
-	{once.ErrTooOld, ExitRecord, "to see the history: lockstep runs PATH; to run it anyway, use a name: --once backfill-ID"},
+	{once.ErrTooOld, ExitRecord, "to see the history: lockstep runs PATH"},
 	{client.ReasonRunActive, ExitNotAcquired, "wait for it to finish, or stop it: lockstep release PATH --force"},
 	{client.ReasonRunUnknown, ExitNotAcquired, "to see the latest attempt: lockstep runs PATH"},
 	{acledit.ErrFile, ExitUsage, ""},
