@@ -103,7 +103,7 @@ var rules = []rule{
 		"nodes/backup", "nodes/fairshare", "nodes/group/expiry", "nodes/group/leadership", "nodes/group/propose",
 		"nodes/group/quorum", "nodes/group/raftwire", "nodes/group/replica", "nodes/inspect/attempts",
 		"nodes/inspect/describe", "nodes/inspect/search", "nodes/peerrpc", "nodes/peers", "nodes/protoconv", "nodes/spans",
-		"nodes/splitbrain", "transport/...",
+		"nodes/schedule", "nodes/splitbrain", "transport/...",
 	}, "it serves clients and reaches no disk"},
 	{"nodes/snapshotfile", []string{}, "backup files use this format, and the CLI must not link Raft"},
 	{"nodes/spans", []string{
