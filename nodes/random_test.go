@@ -158,9 +158,19 @@ func (s *storm) handle(f *lockstepv1.ClientFrame) {
 	if f.GetChangeKeys() != nil && answer.GetKeys() != nil || f.GetShareScript() != nil && answer.GetScript() != nil {
 		return // nor have those of the Redis port
 	}
+	if want, listed := recordResponses[f.BodyName()]; listed {
+		require.Equal(s.t, want, bodyField(answer).Name())
+		return
+	}
 	response := bodyField(f).Message().FullName() + "Response"
 	fields := lockstepv1.File_lockstep_v1_client_proto.Messages().ByName(response.Name()).Fields()
 	require.NotNil(s.t, fields.ByNumber(bodyField(answer).Number()), "%s lacks the answer %v", response, answer)
+}
+
+// recordResponses has the responses to the requests for rate limits and runs.
+var recordResponses = map[protoreflect.Name]protoreflect.Name{
+	"take_permits": "rate_decision", "reset_limiter": "done",
+	"get_run": "run_info", "start_run": "run_started", "finish_run": "run_finished", "list_runs": "run_list", "delete_run": "done",
 }
 
 func bodyField(frame proto.Message) protoreflect.FieldDescriptor {
