@@ -16,7 +16,7 @@ type CapacityView struct {
 	memory int
 }
 
-// CapacityView returns what Measure needs, in time proportional to the number of principals. Like
+// CapacityView returns the current usage, in time proportional to the number of principals. Like
 // View, it needs exclusive access to the engine.
 func (e *Engine) CapacityView() *CapacityView {
 	v := &CapacityView{View: e.View(), users: make([]user, 0, len(e.users)), memory: e.memory}
@@ -26,8 +26,7 @@ func (e *Engine) CapacityView() *CapacityView {
 	return v
 }
 
-// Measure reports the usage of the engine's limits. It scans the state while the engine continues,
-// so that Apply does not have to track the largest lock, session and namespace.
+// Measure reports the usage of the limits for which the engine keeps totals.
 func (v *CapacityView) Measure(r capacity.Report) {
 	v.measurePrincipals(r)
 	v.measureBudget(r, capacity.Sessions, v.sessions.Len()-v.leases, uint64(v.limits.Sessions), func(u *user) int { return int(u.Sessions) })
@@ -40,15 +39,20 @@ func (v *CapacityView) Measure(r capacity.Report) {
 	v.measureBudget(r, capacity.RunRecords, runs, v.limits.Runs(), func(u *user) int { return int(u.Runs) })
 	v.measureBudget(r, capacity.RateReceipts, v.rateReceipts.Len(), v.limits.RateReceipts(), func(u *user) int { return u.rateReceipts })
 	v.measureBudget(r, capacity.RateWaiters, v.rateWaiters, v.limits.RateWaiters(), func(u *user) int { return u.rateWaiters })
-	v.measureLocks(r)
-	v.measureSessions(r)
 	if v.acl != nil {
 		v.measureACL(r)
-		v.measureNamespaces(r)
 	}
 	if table := v.Routes(); table != nil {
 		table.Measure(r)
 	}
+}
+
+// Scan reports the largest lock, session and namespace. It reads all records while the engine
+// continues, so that Apply does not have to track them.
+func (v *CapacityView) Scan(r capacity.Report) {
+	v.measureLocks(r)
+	v.measureSessions(r)
+	v.measureNamespaces(r)
 }
 
 // measurePrincipals also refreshes the permissions that measureBudget reads.
@@ -131,7 +135,7 @@ func (v *CapacityView) measureACL(r capacity.Report) {
 }
 
 func (v *CapacityView) measureNamespaces(r capacity.Report) {
-	if !slices.ContainsFunc(v.acl.Quotas, func(q authz.Quota) bool { return q.Namespace != "" }) {
+	if v.acl == nil || !slices.ContainsFunc(v.acl.Quotas, func(q authz.Quota) bool { return q.Namespace != "" }) {
 		return
 	}
 	var previous string

@@ -15,7 +15,9 @@ import (
 
 func (tr *trial) usage(l *capacity.Limit) capacity.Usage {
 	report := capacity.Report{}
-	tr.CapacityView().Measure(report)
+	view := tr.CapacityView()
+	view.Measure(report)
+	view.Scan(report)
 	return report[l]
 }
 

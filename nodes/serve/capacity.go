@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -25,8 +26,9 @@ type capacityCache struct {
 	sources []func(capacity.Report)
 	// running is closed when the current measurement ends. It is nil between measurements.
 	running chan struct{}
-	latest  capacity.Report
-	expires time.Time
+	// totals is published first, because the scan of a nearly full cluster can exceed capacityWait.
+	totals, scanned capacity.Report
+	expires         time.Time
 }
 
 // AddCapacitySource registers a function that measures limits enforced outside the server.
@@ -36,8 +38,8 @@ func (s *Server) AddCapacitySource(measure func(capacity.Report)) {
 	s.capacity.sources = append(s.capacity.sources, measure)
 }
 
-// Capacity returns the usage of all limits, or the previous report if measuring is slow. The caller
-// must not change it.
+// Capacity returns the usage of all limits. If scanning the state is slow, the entries for the
+// largest lock, session and namespace come from the previous scan.
 func (s *Server) Capacity() capacity.Report {
 	c := &s.capacity
 	c.mu.Lock()
@@ -52,7 +54,10 @@ func (s *Server) Capacity() capacity.Report {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.latest
+	report := capacity.Report{}
+	maps.Copy(report, c.totals)
+	maps.Copy(report, c.scanned)
+	return report
 }
 
 func (s *Server) measureCapacity(sources []func(capacity.Report)) {
@@ -67,11 +72,16 @@ func (s *Server) measureCapacity(sources []func(capacity.Report)) {
 	for _, measure := range sources {
 		measure(report)
 	}
-
 	c := &s.capacity
 	c.mu.Lock()
+	c.totals = report
+	c.mu.Unlock()
+
+	scanned := capacity.Report{}
+	state.Scan(scanned)
+	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.latest = report
+	c.scanned = scanned
 	c.expires = start.Add(min(capacityReuse*s.clocks.Mono.Since(start), maxCapacityAge))
 	close(c.running)
 	c.running = nil
