@@ -110,7 +110,9 @@ func Generate(seed uint64, limits Limits) Plan {
 	}
 	d.rushes(random.New(seed, random.GenerateWorkload, 14))
 	d.loneClient(random.New(seed, random.GenerateWorkload, 15))
+	d.recipes(random.New(seed, random.GenerateWorkload, 50), limits)
 	d.directed(random.New(seed, random.GenerateDirected, 0))
+	d.makeRoomForRecipes()
 	d.mildFaults(random.New(seed, random.GenerateFaults, 1))
 	d.postpone(d.setUpTime() - time.Second)
 	d.plan.Settings.LiveWithin = d.liveWithin()

@@ -184,6 +184,9 @@ func Actions[A Action](p Plan) (all []A) {
 
 // UsesDefaultSessions reports whether a step lets the client choose its session.
 func (p Plan) UsesDefaultSessions() bool {
+	if p.usesRecipes() {
+		return true
+	}
 	return slices.ContainsFunc(Actions[*Acquire](p), func(a *Acquire) bool { return a.Through == Client }) ||
 		slices.ContainsFunc(Actions[*Write](p), func(a *Write) bool { return a.Routed })
 }

@@ -146,6 +146,14 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		return w.write(ctx, a)
 	case *plan.Read:
 		return w.read(ctx, a)
+	case *plan.Campaign:
+		return w.campaign(ctx, a)
+	case *plan.Barrier:
+		return w.barrier(ctx, a)
+	case *plan.Gate:
+		return w.gate(ctx, a)
+	case *plan.Join:
+		return w.join(ctx, a)
 	case *plan.Steal:
 		return w.steal(ctx, a)
 	case *plan.Lease:

@@ -130,6 +130,16 @@ const (
 	// OpConvert: Session, Owner, Path, Mode (the new one), Token (as the caller knows
 	// it), Wait; returns Token, Floor.
 	OpConvert Operation = 13
+	// OpLookUp reads the leader or member at Path, where the caller has published Data; returns Token (the caller's), Value.
+	OpLookUp Operation = 14
+	// OpEnterBarrier: Path, Of (the number of participants); returns Token.
+	OpEnterBarrier Operation = 15
+	// OpLeaveBarrier: Path; returns Token.
+	OpLeaveBarrier Operation = 16
+	// OpPassGate waits until the gate at Path is open.
+	OpPassGate Operation = 17
+	// OpAwaitListed waits until the member at Path is listed, and fails if it has stopped; returns Token in both cases.
+	OpAwaitListed Operation = 18
 	// OpSetValue: Session, Path, Token, Data, Checked, Version, Ephemeral; returns
 	// Value.
 	OpSetValue Operation = 29
@@ -177,6 +187,11 @@ var operationNames = names{
 	OpStatus:         "status",
 	OpClose:          "close",
 	OpConvert:        "convert",
+	OpLookUp:         "look-up",
+	OpEnterBarrier:   "enter-barrier",
+	OpLeaveBarrier:   "leave-barrier",
+	OpPassGate:       "pass-gate",
+	OpAwaitListed:    "await-listed",
 	OpSetValue:       "set-value",
 	OpReadValue:      "read-value",
 	OpSetRules:       "set-rules",

@@ -54,6 +54,7 @@ func checkWitness(log *history.Log) Assessment {
 	w.readsAreFresh()
 	w.failuresAreAbsent()
 	w.programsAreSerial()
+	checkRecipes(log, &w.Assessment)
 	if w.responses == 0 && w.Broken == 0 {
 		return Assessment{} // no client was told anything that could be compared
 	}
