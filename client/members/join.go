@@ -18,11 +18,17 @@ const (
 	gateName = ".gate"
 	// nameWait outlasts a session with the default TTL, and a change of leader.
 	nameWait = 20 * time.Second
+	// firstGateWait is how long a member waits for the gate before it first checks what blocks it.
+	firstGateWait = 2 * time.Second
 )
 
 // ErrNameInUse means that another process has the member's name. Join returns it, and it can be
 // the cause of [Membership.Context].
 var ErrNameInUse = errors.New("another process has this name")
+
+// errGroupWanted means that the gate is queued behind a request for the whole group or a path above
+// it. That request is waiting for the member's name, so the member must release it.
+var errGroupWanted = errors.New("another request is waiting to lock the whole group")
 
 // Option configures Join.
 type Option func(*Membership)
@@ -172,7 +178,7 @@ func (m *Membership) start(ctx context.Context) error {
 // For a [Strict] member it is the grant's context. Stop the work when it ends, and call Leave.
 func (m *Membership) Context() context.Context { return m.valid }
 
-// Grant returns the latest grant of the member's lock. Each rejoin replaces it.
+// Grant returns the latest grant of the member's lock. Each rejoin replaces it. Use Leave to release it.
 func (m *Membership) Grant() *client.Grant { return m.grant.Load() }
 
 // acquire acquires the member's name.
@@ -196,23 +202,45 @@ func (m *Membership) publish(ctx context.Context, deadline time.Time) error {
 		return err
 	}
 	for tries := 0; ; tries++ {
-		var wait []client.LockOption
-		if !deadline.IsZero() {
-			wait = append(wait, client.WithWait(max(clock.Until(deadline), time.Millisecond)))
-		}
-		err := m.underGate(ctx, write, wait...)
+		err := m.passGate(ctx, write, deadline)
 		if errors.Is(err, client.ReasonMoved) {
 			return m.gateMoved()
 		}
-		blocked := errors.Is(err, client.ReasonDeadlock) || errors.Is(err, client.ReasonMoving)
 		expired := !deadline.IsZero() && clock.Until(deadline) <= 0
-		if !blocked || expired || !m.client.Backoff(ctx, tries) {
+		if !errors.Is(err, client.ReasonMoving) || expired || !m.client.Backoff(ctx, tries) {
 			return err
 		}
 	}
 }
 
 func (m *Membership) gate() string { return lockpath.Parent(m.path) + "/" + gateName }
+
+// passGate calls underGate until the group is not frozen, or returns errGroupWanted. The service
+// cannot detect that deadlock, because the gate and the name have different owners. With one owner,
+// a member would wound a freeze, or violate the lock order.
+func (m *Membership) passGate(ctx context.Context, change func() error, deadline time.Time) error {
+	clock := backend.Of(m.client).Clock()
+	for tries, began := 0, clock.Now(); ; tries++ {
+		wait := min(firstGateWait+clock.Since(began), time.Hour) // it grows, so that freezes cannot starve the member
+		if !deadline.IsZero() {
+			wait = min(wait, max(clock.Until(deadline), time.Millisecond))
+		}
+		waitErr := m.underGate(ctx, change, client.WithWait(wait))
+		if ctx.Err() != nil || !errors.Is(waitErr, client.ErrTimeout) && !errors.Is(waitErr, client.ReasonDeadlock) {
+			return waitErr
+		}
+		err := m.underGate(ctx, change, client.WithWait(0))
+		held, ok := errors.AsType[*client.Error](err)
+		switch {
+		case !ok || !errors.Is(err, client.ErrHeld):
+			return err
+		case held.Holder == nil || held.Holder.Path != m.gate():
+			return &client.Error{Op: "join", Path: m.path, Err: client.ErrHeld, Cause: errGroupWanted}
+		case !deadline.IsZero() && clock.Until(deadline) <= 0, !m.client.Backoff(ctx, tries):
+			return waitErr
+		}
+	}
+}
 
 // underGate makes a change while the group is not frozen, and fails at once during a move. The gate
 // and the name share a session, so a process that has lost the gate can no longer make the change.

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // Withdraw removes the member from all views but keeps its name, so that the process can finish its
@@ -49,14 +51,20 @@ func (m *Membership) leave() error {
 	grant := m.finalGrant()
 	release := sync.OnceValue(func() error {
 		m.end(&client.Error{Op: "leave", Path: m.path, Err: client.ErrLost, Reason: client.ReasonReleased})
-		return grant.Release(context.Background())
+		// A rejoin may have started this release long ago, in which case it would not time out again.
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		if api := backend.Of(m.client); api.RequestTimeout() > 0 {
+			defer api.Clock().AfterFunc(api.RequestTimeout(), cancel).Stop()
+		}
+		return grant.Release(ctx)
 	})
 	defer context.AfterFunc(grant.Context(), m.skipGate)()
 	for tries := 0; m.gated.Err() == nil && grant.Held(); tries++ {
-		err := m.underGate(m.gated, release)
-		blocked := client.Retryable(err) || errors.Is(err, client.ReasonDeadlock)
+		err := m.passGate(m.gated, release, time.Time{} /* no deadline */)
+		blocked := client.Retryable(err)
 		if errors.Is(err, client.ReasonMoving) {
-			// The move is waiting for this member, and rejects the gate. No new freeze can begin either.
+			// The move is waiting for this member, and rejects the gate. It rejects new freezes, too.
 			blocked = m.isFrozen(m.gated)
 		}
 		if !blocked || !m.client.Backoff(m.gated, tries) {
@@ -69,11 +77,11 @@ func (m *Membership) leave() error {
 	return nil
 }
 
-// isFrozen reports whether a freeze is running or queued. If in doubt, it returns true.
+// isFrozen reports whether a freeze is running. If in doubt, it returns true.
 func (m *Membership) isFrozen(ctx context.Context) bool {
 	gate, _, err := m.client.GetLock(ctx, m.gate())
 	exclusive := func(g client.GrantInfo) bool { return g.Mode == client.ModeExclusive }
-	return err != nil || gate.Waiters > 0 || slices.ContainsFunc(gate.Holders, exclusive)
+	return err != nil || slices.ContainsFunc(gate.Holders, exclusive)
 }
 
 // finalGrant waits for a canceled rejoin to return. The caller has called stopAdvertising.

@@ -77,7 +77,7 @@ func (m *Membership) wasRevoked(grant *client.Grant, loss error) bool {
 	if by := grant.Revoker(); by != nil {
 		return !strings.HasPrefix(by.Reason, backend.MoveRevokeReason)
 	}
-	if errors.Is(loss, client.ReasonMoved) {
+	if errors.Is(loss, client.ReasonMoved) || errors.Is(loss, client.ReasonReleased) {
 		return false
 	}
 	// A client that was disconnected has missed the reason. A request in the grant's session
@@ -133,6 +133,9 @@ func (m *Membership) republish(ctx context.Context) {
 			return
 		}
 		m.onStatus(err)
+		if errors.Is(err, errGroupWanted) {
+			releaseInBackground(m.Grant())
+		}
 		if err == nil || !m.client.Backoff(ctx, tries) {
 			return
 		}

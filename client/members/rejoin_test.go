@@ -164,3 +164,33 @@ func TestWithdraw(t *testing.T) {
 		})
 	}
 }
+
+func TestRequestForTheWholeGroupCausesNoDeadlock(t *testing.T) {
+	lockGroup := func(f *fixture) {
+		go func() {
+			_ = f.other.Do(f.t.Context(), group, func(context.Context, *client.Grant) error { return nil })
+		}()
+		f.Sleep(time.Second)
+	}
+	withMember(t, "leave", func(t *testing.T, f *fixture) {
+		freeze, err := f.other.Acquire(t.Context(), group+"/.gate")
+		require.NoError(t, err)
+		lockGroup(f)
+		go func() { _ = f.me.Leave(t.Context()) }()
+		f.expect("a=old", nil)
+		require.NoError(t, freeze.Release(t.Context()))
+		f.Sleep(time.Minute)
+		f.expect("", client.ReasonReleased)
+	})
+	withMember(t, "rejoin", func(t *testing.T, f *fixture) {
+		f.disconnect(time.Minute)
+		freeze, err := f.other.Acquire(t.Context(), group+"/.gate")
+		require.NoError(t, err)
+		f.expect("", nil)
+		lockGroup(f)
+		f.Sleep(time.Minute) // the member queues again, now behind that request
+		require.NoError(t, freeze.Release(t.Context()))
+		f.Sleep(3 * time.Minute)
+		f.expect("a=old", nil)
+	})
+}
