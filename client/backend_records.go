@@ -61,6 +61,13 @@ func (b internalAPI) TakePermits(
 	for _, l := range limits {
 		r.path = min(r.path, l.GetPath()) // its owner decides
 	}
+	if wait == noLimit && ctx.Err() == nil {
+		leave, admitted := b.cluster.pollers.enter(ctx, limits)
+		defer leave()
+		if !admitted {
+			return nil, r.canceled(ctx, nil)
+		}
+	}
 	// Only the cluster that charged a request recognizes its retry.
 	request := routed{op: opRateLimit, path: r.path, wait: wait, stays: true}
 	err = route(ctx, b.target, request, func(ctx context.Context, c *Cluster, wait time.Duration) (err error) {
@@ -86,7 +93,7 @@ func (r permitRequest) query(m *lockstepv1.TakePermits) *query {
 	return q
 }
 
-// poll sends the request until it is decided. Once queued, it keeps waiting through an outage.
+// poll sends the request until it is decided.
 func (r permitRequest) poll(ctx context.Context, c *Cluster, wait time.Duration) (*lockstepv1.RateDecision, error) {
 	began := c.mono().Now()
 	remaining := func() time.Duration {
@@ -95,31 +102,29 @@ func (r permitRequest) poll(ctx context.Context, c *Cluster, wait time.Duration)
 		}
 		return max(wait-c.mono().Since(began), 0)
 	}
-	var doubt error // ErrOutcomeUnknown if an unanswered poll may have been charged
 	for queued := false; ; queued = true {
 		q := r.query(&lockstepv1.TakePermits{WaitNs: int64(remaining())})
-		q.uncertain = doubt != nil
 		decision, err := ask(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRateDecision)
-		failure, _ := errors.AsType[*Error](err)
-		outage := errors.Is(err, ErrUnavailable) && failure.Reason == "" && Retryable(err)
+		if decision.GetQueued() {
+			c.sleep(ctx, time.Duration(decision.GetRetryAfterNs())) // ask reports the end of ctx
+			continue
+		}
+		var doubt error
 		if errors.Is(err, ErrOutcomeUnknown) {
 			doubt = ErrOutcomeUnknown
 		}
-		switch {
-		case decision.GetQueued():
-			c.sleep(ctx, time.Duration(decision.GetRetryAfterNs())) // ask reports the end of ctx
-		case !outage || wait == 0 || !queued && doubt == nil: // it has no place in the queue
-			return decision, err
-		case queued && ctx.Err() == nil && remaining() != 0:
-			c.pause(ctx, 0)
-		case queued && ctx.Err() != nil:
+		if err != nil && ctx.Err() != nil && wait != 0 && (queued || doubt != nil) {
 			r.withdraw(c)
-			return nil, &Error{Op: opRateLimit, Path: r.path, Err: ErrTimeout, Reason: ReasonRateLimited, Cause: joined(doubt, cause(ctx))}
-		default:
-			r.withdraw(c)
-			return nil, err
+			if queued {
+				err = r.canceled(ctx, doubt)
+			}
 		}
+		return decision, err
 	}
+}
+
+func (r permitRequest) canceled(ctx context.Context, doubt error) error {
+	return &Error{Op: opRateLimit, Path: r.path, Err: ErrTimeout, Reason: ReasonRateLimited, Cause: joined(doubt, cause(ctx))}
 }
 
 // withdraw leaves the queue in the background. If that fails, the place expires by itself.

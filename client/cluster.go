@@ -40,6 +40,7 @@ type Cluster struct {
 
 	// reporting is set while a long wait is reported.
 	reporting atomic.Bool
+	pollers   pollers
 
 	cfg  Config
 	deps Deps

@@ -2,7 +2,9 @@ package ratelimit
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -15,12 +17,17 @@ import (
 const (
 	// MaxCharges is the number of limiters that TakeAll can charge together.
 	MaxCharges = 8
-	// MaxKey is the length limit of a key, in bytes.
-	MaxKey = 64 << 10
 	// Forever is a wait that only the context limits.
 	Forever time.Duration = 1<<63 - 1
 
 	op = "rate limit"
+
+	// Longer keys are sent as hashes, so that end users cannot make a request large or invalid.
+	maxPlainKey = 1024
+	hashPrefix  = "lockstep-sha256:"
+
+	// maxResponseTime limits the part of a context's timeout that is reserved for the last poll.
+	maxResponseTime = 250 * time.Millisecond
 )
 
 // Limiter is a handle for one token bucket. It is immutable and safe for concurrent use.
@@ -52,6 +59,9 @@ func New(c *client.Client, path string, rate int, period time.Duration, opts ...
 // ForKey returns a limiter with the same settings and a separate bucket for key. The key may be
 // untrusted input, such as a user name. The empty key is the bucket that New returns.
 func (l *Limiter) ForKey(key string) *Limiter {
+	if len(key) > maxPlainKey || strings.HasPrefix(key, hashPrefix) {
+		key = fmt.Sprintf("%s%x", hashPrefix, sha256.Sum256([]byte(key)))
+	}
 	keyed := *l
 	keyed.key = key
 	return &keyed
@@ -73,9 +83,9 @@ func (l *Limiter) Allow(ctx context.Context, n int) (bool, error) {
 	return result.Allowed, err
 }
 
-// Wait waits in arrival order until n permits are charged. If that would be after ctx's deadline,
-// it immediately returns client.ErrTimeout with client.ReasonRateLimited. Its other errors are those
-// of [TakeAll].
+// Wait waits in arrival order until n permits are charged. If that would be too late for ctx's
+// deadline, it immediately returns client.ErrTimeout with client.ReasonRateLimited. Its other errors
+// are those of [TakeAll].
 func (l *Limiter) Wait(ctx context.Context, n int) error {
 	result, err := l.Take(ctx, n, Forever)
 	if err != nil || result.Allowed {
@@ -114,7 +124,10 @@ func TakeAll(ctx context.Context, wait time.Duration, charges ...Charge) (Result
 		return Result{}, err
 	}
 	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, clockwork.NewRealClock().Until(deadline)) // contexts use the system clock
+		// Under overload, every admitted waiter's turn is near its deadline. Without time for the
+		// response, the permits would be charged to callers that have just left.
+		left := clockwork.NewRealClock().Until(deadline) // contexts use the system clock
+		wait = min(wait, left-min(left/10, maxResponseTime))
 	}
 	wait = max(wait, 0)
 	if wait == Forever {
@@ -129,7 +142,7 @@ func TakeAll(ctx context.Context, wait time.Duration, charges ...Charge) (Result
 
 // Reset makes the whole burst available again. It does not affect other keys.
 func (l *Limiter) Reset(ctx context.Context) error {
-	if err := l.checkName(); err != nil {
+	if err := l.checkPath(); err != nil {
 		return err
 	}
 	api := backend.Of(l.client)
@@ -147,7 +160,7 @@ func limitsOf(charges []Charge) ([]*lockstepv1.RateLimit, error) {
 	limits := make([]*lockstepv1.RateLimit, len(charges))
 	for i, charge := range charges {
 		l := charge.limiter
-		if err := l.checkName(); err != nil {
+		if err := l.checkPath(); err != nil {
 			return nil, err
 		}
 		if l.client != charges[0].limiter.client {
@@ -163,10 +176,7 @@ func limitsOf(charges []Charge) ([]*lockstepv1.RateLimit, error) {
 	return limits, nil
 }
 
-func (l *Limiter) checkName() error {
-	if len(l.key) > MaxKey {
-		return invalid("the key has %d bytes, at most %d are allowed", len(l.key), MaxKey)
-	}
+func (l *Limiter) checkPath() error {
 	return backend.Of(l.client).CheckString(op, "the path", l.path)
 }
 

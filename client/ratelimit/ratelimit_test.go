@@ -2,6 +2,8 @@ package ratelimit_test
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"math"
 	"strings"
 	"sync"
@@ -104,6 +106,17 @@ func TestManyWaitersGetTheFullRate(t *testing.T) {
 	})
 }
 
+func TestAWaitLeavesTimeForTheResponse(t *testing.T) {
+	inCluster(t, func(t *testing.T, _ *clienttest.Cluster, c *client.Client) {
+		limiter := ratelimit.New(c, mail, 1, time.Second)
+		require.True(t, allows(t, limiter, 1))
+		ctx, cancel := context.WithTimeout(t.Context(), 1001*time.Millisecond)
+		defer cancel()
+		assert.ErrorIs(t, limiter.Wait(ctx, 1), client.ReasonRateLimited)
+		assert.NoError(t, ctx.Err())
+	})
+}
+
 func TestAnAbandonedWaitCostsNothing(t *testing.T) {
 	inCluster(t, func(t *testing.T, cluster *clienttest.Cluster, c *client.Client) {
 		limiter := ratelimit.New(c, mail, 2, time.Hour)
@@ -120,7 +133,7 @@ func TestAnAbandonedWaitCostsNothing(t *testing.T) {
 	})
 }
 
-func TestAWaiterOutlastsAnOutage(t *testing.T) {
+func TestAWaiterFailsAfterTheRequestTimeout(t *testing.T) {
 	inCluster(t, func(t *testing.T, cluster *clienttest.Cluster, _ *client.Client) {
 		c, host := cluster.Connect(t)
 		limiter := ratelimit.New(c, mail, 1, 10*time.Second)
@@ -133,13 +146,15 @@ func TestAWaiterOutlastsAnOutage(t *testing.T) {
 		_, err := limiter.Allow(t.Context(), 1)
 		assert.ErrorIs(t, err, client.ReasonCircuitOpen)
 		cluster.Net().Resume(host)
-		assert.NoError(t, <-waited)
+		assert.ErrorIs(t, <-waited, client.ErrUnavailable)
 	})
 }
 
 func TestKeysAreIndependent(t *testing.T) {
 	inCluster(t, func(t *testing.T, _ *clienttest.Cluster, c *client.Client) {
-		for _, key := range []string{"", "a", "a/..", "a\x00", "\xfe", "\xff", strings.Repeat("a", ratelimit.MaxKey)} {
+		long := strings.Repeat("a", 1<<20)
+		hashed := fmt.Sprintf("lockstep-sha256:%x", sha256.Sum256([]byte(long)))
+		for _, key := range []string{"", "a", "a/..", "a\x00", "\xfe", "\xff", long, long + "b", hashed} {
 			limiter := ratelimit.New(c, mail, 1, time.Hour).ForKey(key)
 			assert.True(t, allows(t, limiter, 1))
 			assert.False(t, allows(t, limiter, 1))
@@ -170,7 +185,6 @@ func TestInvalidRequestsChargeNothing(t *testing.T) {
 			"duplicate":        limiter.Cost(1),
 			"zero cost":        limiter.ForKey("a").Cost(0),
 			"cost above burst": limiter.ForKey("a").Cost(6),
-			"long key":         limiter.ForKey(strings.Repeat("a", ratelimit.MaxKey+1)).Cost(1),
 			"zero period":      ratelimit.New(c, "/a", 1, 0).Cost(1),
 			"negative rate":    ratelimit.New(c, "/a", -1, time.Hour).Cost(1),
 			"huge rate":        ratelimit.New(c, "/a", math.MaxInt, time.Hour).Cost(1),

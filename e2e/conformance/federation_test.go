@@ -287,6 +287,31 @@ func TestStaleRoutingTableHeals(t *testing.T) {
 	})
 }
 
+// A request that may have reached the frozen former owner can fail, but later ones find the new owner.
+func TestStaleRoutingTableHealsWithoutLocks(t *testing.T) {
+	runFederated(t, func(s *scenario, f harness.Federation) {
+		s.move("/old", "b")
+		clients := map[string]Client{}
+		for _, request := range []string{
+			"allow /old/rate " + generousRate, "wait /old/rate " + generousRate, "reset /old/rate " + generousRate,
+			"once /old/job run=a", "delete /old/job run=b",
+		} {
+			clients[request] = s.openCold("timeout=5")
+			clients[request].complete("%s", request)
+		}
+		s.move("/old", "c")
+		s.freeze(f["b"])
+		inDoubt := map[string]*Call{}
+		for request, c := range clients {
+			inDoubt[request] = c.Start("%s", request)
+		}
+		for request, c := range clients {
+			require.Regexp(s, "^(ok|error Unavailable)", inDoubt[request].Next(), request)
+			harness.Eventually(s.T, request, func() bool { return strings.HasPrefix(c.Start("%s", request).Next(), "ok") })
+		}
+	})
+}
+
 func TestFrozenClusterDelaysNoOther(t *testing.T) {
 	runFederated(t, func(s *scenario, f harness.Federation) {
 		s.move("/b", "b")

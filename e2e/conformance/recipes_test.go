@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/client/ratelimit"
 	"lockstep/e2e/harness"
 	"lockstep/internal/localcluster"
 	"lockstep/internal/testenv"
@@ -172,7 +173,7 @@ func TestRateLimitWaitersAreServedInOrder(t *testing.T) {
 			waiters[i] = c.Start("wait /a %s", hourly)
 			c.Do("sync")
 		}
-		harness.Eventually(s.T, "a full queue", func() bool { return strings.HasSuffix(c.takeHourly("/a"), "retry=21h") })
+		c.awaitHourlyWaiters("/a", len(waiters))
 		waiters[0].Send("cancel")
 		waiters[0].Expect("error Canceled")
 		c.Do("reset /a %s", hourly)
@@ -181,5 +182,67 @@ func TestRateLimitWaitersAreServedInOrder(t *testing.T) {
 		for _, w := range waiters[2:] {
 			w.Expect("error Closed")
 		}
+	})
+}
+
+func TestLongRateLimitKeys(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		for _, key := range []string{strings.Repeat("ü", 512), strings.Repeat("ü", 513), strings.Repeat("\x01", 12_000), "lockstep-sha256:a"} {
+			require.Equal(s, "1", c.Do("allow /a key=%s %s", key, hourly))
+			allowed, err := ratelimit.New(s.observer, "/a", 1, time.Hour).ForKey(key).Allow(s.Context(), 1)
+			require.NoError(s, err)
+			require.False(s, allowed, "all clients use the same bucket")
+		}
+	})
+}
+
+func TestCanceledRateLimitWaitIsWithdrawn(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		c.Do("wait /a %s", hourly)
+		harness.Eventually(s.T, "a withdrawal before the place can expire", func() bool {
+			began, waiter := time.Now(), c.Start("wait /a %s", hourly)
+			c.awaitHourlyWaiters("/a", 1)
+			waiter.Send("cancel")
+			waiter.Expect("error Canceled")
+			c.awaitHourlyWaiters("/a", 0)
+			return time.Since(began) < 7*time.Second
+		})
+	})
+}
+
+func TestExcessRateLimitWaitersStayInTheClient(t *testing.T) {
+	testenv.Slow(t, "starts many calls")
+	run(t, func(s *scenario) {
+		c := s.open("")
+		c.Do("wait /a %s", hourly)
+		first := c.Start("wait /a %s", hourly)
+		c.awaitHourlyWaiters("/a", 1)
+		for range 999 {
+			c.Start("wait /a %s", hourly)
+		}
+		c.awaitHourlyWaiters("/a", 1000)
+		canceled, excess := c.Start("wait /a %s", hourly), c.Start("wait /a %s", hourly)
+		c.Do("wait /a key=other %s", hourly)
+		canceled.Send("cancel")
+		canceled.Expect("error Canceled")
+		require.Contains(s, c.takeHourly("/a"), "retry=1001h")
+		c.Do("reset /a %s", hourly)
+		first.Expect("ok")
+		c.awaitHourlyWaiters("/a", 1000)
+		last := c.Start("wait /a %s", hourly)
+		c.Do("sync")
+		c.Do("close")
+		excess.Expect("error Closed")
+		last.Expect("error Closed")
+	})
+}
+
+// awaitHourlyWaiters waits until an exhausted limiter has n waiters.
+func (c Client) awaitHourlyWaiters(path string, n int) {
+	c.t.Helper()
+	harness.Eventually(c.t, fmt.Sprint(n, " waiters"), func() bool {
+		return strings.HasSuffix(c.takeHourly(path), fmt.Sprintf("retry=%dh", n+1))
 	})
 }

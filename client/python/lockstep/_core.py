@@ -12,6 +12,7 @@ import traceback
 from bisect import insort
 from collections.abc import Awaitable, Callable
 from typing import Any, Generic, TypeVar
+from weakref import WeakValueDictionary
 
 from . import _native
 from ._clock import now
@@ -19,7 +20,7 @@ from ._config import Config
 from ._errors import Closed, Error, copy_error
 from ._host import THREADS, Host, Latch, current_host
 from ._link import Link, Wanted
-from ._loop import Loop, Task, sleep
+from ._loop import Loop, Semaphore, Task, sleep
 from ._router import Router, Target
 from ._session import Session
 from ._subscription import WatchStream
@@ -170,6 +171,8 @@ class Core:
         self.calls: set[Call[Any]] = set()
         self.unqueued = Queues()
         """Requests that the server has not yet queued or decided."""
+        self.pollers: WeakValueDictionary[tuple[str, ...], Semaphore] = WeakValueDictionary()
+        """Limits how many waits poll the same rate limiters."""
         self.closing = False
         self.closed = Latch()
         self.may_explain, self.may_warn = _Budget().take, _Budget().take

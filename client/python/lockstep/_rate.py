@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import math
 import os
 import re
@@ -15,10 +16,14 @@ from ._core import RELEASE_TIMEOUT, Core
 from ._errors import Error, NotAcquired
 from ._host import blocking
 from ._http import Json
+from ._loop import Semaphore
 from ._request import Request, WaitingRequest
 from ._terms import DECADE, Seconds, check_paths, check_wait, seconds
 
 _MAX_PERMITS = 10**15
+_MAX_PLAIN_KEY = 1024  # longer keys are sent as hashes, so that end users cannot make a request large or invalid
+_HASH_PREFIX = "lockstep-sha256:"
+_MAX_POLLERS = 1000  # more would not fit in the server's queue, and would use up the request quota
 
 
 @dataclass(frozen=True)
@@ -46,6 +51,8 @@ class RateLimiter:
         if not isinstance(key, str):
             raise TypeError(f"a key is a str, not {type(key).__name__}")
         key = re.sub("[\ud800-\udfff]", lambda lone: f"\ufffd{ord(lone[0]):x}", key)  # UTF-8 has no surrogates
+        if len(key.encode()) > _MAX_PLAIN_KEY or key.startswith(_HASH_PREFIX):
+            key = _HASH_PREFIX + hashlib.sha256(key.encode()).hexdigest()
         return RateLimiter(self._get_core, {**self._limit, "key": key})
 
     def cost(self, permits: int) -> Charge:
@@ -130,6 +137,16 @@ class _Take(WaitingRequest):
         return max(super().heard_at(), self._poll_at)  # the pause between polls is not an outage
 
     async def acquire(self) -> None:
+        if self.terms.wait < math.inf:
+            await self._wait_for_decision()
+            return
+        self._poll_at = math.inf
+        async with self.core.pollers.setdefault(self._limiters, Semaphore(_MAX_POLLERS)):
+            self._poll_at = now()
+            if self.wanted():
+                await self._wait_for_decision()
+
+    async def _wait_for_decision(self) -> None:
         self.core.unqueued.enter(self, self._limiters)
         while self.wanted() and self._wait_left() and self.core.unqueued.blocker(self):
             await self.holding.changed.wait(self._wait_left())

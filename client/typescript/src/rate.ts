@@ -1,6 +1,6 @@
 // Rate limits. The cluster keeps the token buckets and their queues.
 
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import type { Channel } from "./channel.js";
 import { NotAcquiredError } from "./errors.js";
 import * as check from "./options.js";
@@ -8,6 +8,8 @@ import type { Limit } from "./protocol.js";
 import type { Charge, Rate, RateLimiter, RateOptions, RateResult } from "./types.js";
 
 const MAX_PERMITS = 1e15;
+const MAX_PLAIN_KEY = 1024;
+const HASH_PREFIX = "lockstep-sha256:";
 
 const count = (most: number) => (value: unknown, name: string) => {
   if (typeof value !== "number" || !Number.isInteger(value)) throw new TypeError(`${name} must be an integer`);
@@ -68,8 +70,10 @@ export class RateLimits {
   }
 }
 
-/** Escapes lone surrogates, which UTF-8 cannot represent. */
+/** Escapes lone surrogates, which UTF-8 cannot represent, and hashes keys that would make a request large. */
 function encodeKey(key: string): string {
   if (typeof key !== "string") throw new TypeError("a key must be a string");
-  return key.replace(/\p{Surrogate}/gu, (lone) => `\ufffd${lone.charCodeAt(0).toString(16)}`);
+  const text = key.replace(/\p{Surrogate}/gu, (lone) => `\ufffd${lone.charCodeAt(0).toString(16)}`);
+  const plain = Buffer.byteLength(text) <= MAX_PLAIN_KEY && !text.startsWith(HASH_PREFIX);
+  return plain ? text : HASH_PREFIX + createHash("sha256").update(text).digest("hex");
 }

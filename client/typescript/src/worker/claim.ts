@@ -8,7 +8,7 @@ import type { Link } from "./link.js";
 import { type Router, Target } from "./router.js";
 import { byBytes } from "./routes.js";
 import { type Session, TIMED_OUT } from "./session.js";
-import { Signal } from "./signal.js";
+import { type Semaphore, Signal } from "./signal.js";
 
 const RESPONSE_MS = 1000; // how long a healthy cluster may need to respond
 const MIN_DEADLINE_MS = 3000; // a request that does not wait still outlasts an election
@@ -21,6 +21,8 @@ export interface Context {
   readonly router: Router;
   /** The claims that are not granted yet, by path and in call order. */
   readonly lines: Map<string, Set<Claim>>;
+  /** Limits how many waits poll the same rate limiters. */
+  readonly pollers: Map<string, { polling: Semaphore; calls: number }>;
   session(link: Link): Session;
   mayExplain(): boolean;
 }

@@ -26,6 +26,7 @@ export type Result<M extends Method> = Awaited<ReturnType<Core[M]>>;
 export class Core implements Context {
   readonly router: Router;
   readonly lines = new Map<string, Set<Claim>>();
+  readonly pollers: Context["pollers"] = new Map();
   readonly mayExplain = budget();
   readonly #claims = new Map<number, Claim>();
   readonly #watches = new Map<number, Merge>();

@@ -7,6 +7,9 @@ import { Claim, type Context } from "./claim.js";
 import type { Json } from "./http.js";
 import type { Link, Wanted } from "./link.js";
 import { isMove } from "./router.js";
+import { Semaphore } from "./signal.js";
+
+const MAX_POLLERS = 1000; // more would not fit in the server's queue, and would use up the request quota
 
 /** Sends an idempotent request. It handles outages and moves as a lock request with the same terms does. */
 export class WaitingRequest extends Claim {
@@ -46,11 +49,29 @@ export class Take extends WaitingRequest {
   /** Only the cluster that charged a request recognizes its retry. */
   protected override stays = true;
   #mayBeQueued = false;
+  readonly #limiters: string;
 
   constructor(context: Context, terms: Terms, limits: Limit[]) {
     const [first, ...and] = limits;
     const limiters = limits.map(({ path, key }) => `rate ${path} ${key}`);
     super(context, terms, "RateLimitService/Take", { ...first, and, requestId: randomUUID(), poll: true }, limiters);
+    this.#limiters = JSON.stringify(limiters);
+  }
+
+  override async begin(): Promise<void> {
+    if (this.terms.waitMs < Infinity) return super.begin();
+    const { pollers } = this.context;
+    const group = pollers.get(this.#limiters) ?? { polling: new Semaphore(MAX_POLLERS), calls: 0 };
+    pollers.set(this.#limiters, group);
+    group.calls++;
+    try {
+      await group.polling.run(() => {
+        this.attemptBegan = now();
+        return super.begin();
+      });
+    } finally {
+      if (!--group.calls) pollers.delete(this.#limiters);
+    }
   }
 
   protected override async obtain(): Promise<void> {

@@ -1,0 +1,63 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// maxPollers is how many unlimited waits for the same rate limiters poll the cluster. More would not
+// fit in its queue, and their polls would use up the request quota.
+const maxPollers = 1000
+
+// pollers keeps the waits beyond maxPollers in the client, in call order.
+type pollers struct {
+	mu     sync.Mutex
+	groups map[string]*pollerGroup
+}
+
+type pollerGroup struct {
+	polling chan struct{}
+	calls   int
+}
+
+// enter waits until a call may poll, or until ctx ends. The caller must call leave in both cases.
+func (p *pollers) enter(ctx context.Context, limits []*lockstepv1.RateLimit) (leave func(), admitted bool) {
+	var name []byte
+	for _, l := range limits {
+		name = fmt.Appendf(name, "%q%q", l.GetPath(), l.GetKey())
+	}
+	g := p.count(string(name), 1)
+	select {
+	case g.polling <- struct{}{}:
+		admitted = true
+	case <-ctx.Done():
+	}
+	return func() {
+		if admitted {
+			<-g.polling
+		}
+		p.count(string(name), -1)
+	}, admitted
+}
+
+// count changes a group's number of calls. A group exists only while it has any.
+func (p *pollers) count(name string, delta int) *pollerGroup {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.groups == nil {
+		p.groups = map[string]*pollerGroup{}
+	}
+	g := p.groups[name]
+	if g == nil {
+		g = &pollerGroup{polling: make(chan struct{}, maxPollers)}
+		p.groups[name] = g
+	}
+	g.calls += delta
+	if g.calls == 0 {
+		delete(p.groups, name)
+	}
+	return g
+}
