@@ -248,7 +248,11 @@ func (w *Cluster) onLink(from, to string, do func(from, to string)) error {
 
 // tell records what happened to a process.
 func (w *Cluster) tell(name string, fate history.ProcessFate, reason string) {
-	w.own.Record(history.Process{Name: name, Fate: fate, Reason: reason})
+	e := history.Process{Name: name, Fate: fate, Reason: reason}
+	if fault.IsClient(name) {
+		e.Principal = localcluster.Principal
+	}
+	w.own.Record(e)
 }
 
 // End kills all remaining processes and closes the relay.

@@ -24,6 +24,16 @@ func requestOf(f *lockstepv1.ClientFrame) history.Command {
 		c.SecretHash = SecretHash(b.ExtendLease.GetSecret())
 	case *lockstepv1.ClientFrame_ReleaseLease:
 		c.SecretHash = SecretHash(b.ReleaseLease.GetSecret())
+	case *lockstepv1.ClientFrame_TakePermits:
+		limits := each(b.TakePermits.GetLimits(), rateLimitOf)
+		for i := range limits {
+			limits[i].Key = shortHash(limits[i].Key)
+		}
+		c.Limits = history.ListOf(limits...)
+	case *lockstepv1.ClientFrame_ResetLimiter:
+		c.Key = shortHash(c.Key + string(b.ResetLimiter.GetBinaryKey()))
+	case *lockstepv1.ClientFrame_StartRun, *lockstepv1.ClientFrame_FinishRun:
+		c.NonceHash = shortHash(c.NonceHash)
 	}
 	switch r := f.GetSetRules(); {
 	case r.GetRemove():
@@ -41,6 +51,9 @@ func SecretHash(secret []byte) string {
 	hash := sha256.Sum256(secret)
 	return hex.EncodeToString(hash[:])
 }
+
+// shortHash returns what the log stores instead of a limiter key or a run nonce.
+func shortHash(text string) string { return SecretHash([]byte(text))[:32] }
 
 // responseOf converts a response to its history form. The view is empty unless the response is that of a
 // read.
@@ -80,6 +93,17 @@ func viewOf(f *lockstepv1.NodeFrame) history.View {
 	case *lockstepv1.NodeFrame_WaiterList:
 		v := readInfo(b.WaiterList.GetInfo(), b.WaiterList.GetMore())
 		v.Waiters = each(b.WaiterList.GetWaiters(), waiterOf)
+		return v
+	case *lockstepv1.NodeFrame_RunInfo:
+		v := readInfo(b.RunInfo.GetInfo(), false /* more */)
+		v.RunID = b.RunInfo.GetId()
+		if r := b.RunInfo.GetRun(); r != nil {
+			v.Runs = []history.Run{runOf(r)}
+		}
+		return v
+	case *lockstepv1.NodeFrame_RunList:
+		v := readInfo(b.RunList.GetInfo(), b.RunList.GetMore())
+		v.Runs = each(b.RunList.GetRuns(), runOf)
 		return v
 	case *lockstepv1.NodeFrame_Status:
 		s := b.Status

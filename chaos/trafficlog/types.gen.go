@@ -258,6 +258,52 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Number:       b.TransferRange.GetNumber(),
 			Digest:       b.TransferRange.GetDigest(),
 		}
+	case *lockstepv1.ClientFrame_TakePermits:
+		return history.Command{
+			Kind:      history.CommandTakePermits,
+			Limits:    history.ListOf(each(b.TakePermits.GetLimits(), rateLimitOf)...),
+			RequestID: b.TakePermits.GetRequestId(),
+			Wait:      time.Duration(b.TakePermits.GetWaitNs()),
+			Withdraw:  b.TakePermits.GetWithdraw(),
+		}
+	case *lockstepv1.ClientFrame_ResetLimiter:
+		return history.Command{
+			Kind:      history.CommandResetLimiter,
+			Path:      b.ResetLimiter.GetPath(),
+			Key:       b.ResetLimiter.GetKey(),
+			RequestID: b.ResetLimiter.GetRequestId(),
+		}
+	case *lockstepv1.ClientFrame_StartRun:
+		return history.Command{
+			Kind:        history.CommandStartRun,
+			Path:        b.StartRun.GetPath(),
+			ID:          b.StartRun.GetId(),
+			Schedule:    b.StartRun.GetSchedule(),
+			TimeZone:    b.StartRun.GetTimeZone(),
+			StartTime:   b.StartRun.GetStartTime(),
+			Token:       b.StartRun.GetToken(),
+			NonceHash:   b.StartRun.GetNonce(),
+			Host:        b.StartRun.GetHost(),
+			Retry:       b.StartRun.GetRetry(),
+			Rerun:       b.StartRun.GetRerun(),
+			RetentionMs: b.StartRun.GetRetentionMs(),
+		}
+	case *lockstepv1.ClientFrame_FinishRun:
+		return history.Command{
+			Kind:      history.CommandFinishRun,
+			Path:      b.FinishRun.GetPath(),
+			ID:        b.FinishRun.GetId(),
+			NonceHash: b.FinishRun.GetNonce(),
+			Outcome:   history.RunState(b.FinishRun.GetOutcome()),
+		}
+	case *lockstepv1.ClientFrame_DeleteRun:
+		return history.Command{
+			Kind:       history.CommandDeleteRun,
+			Path:       b.DeleteRun.GetPath(),
+			ID:         b.DeleteRun.GetId(),
+			Token:      b.DeleteRun.GetToken(),
+			ClearFloor: b.DeleteRun.GetClearFloor(),
+		}
 	case *lockstepv1.ClientFrame_BindSession:
 		return history.Command{
 			Kind:    history.CommandBindSession,
@@ -310,6 +356,26 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Kind:  history.CommandGetLock,
 			Path:  b.GetLock.GetPath(),
 			Stale: time.Duration(b.GetLock.GetConsistency().GetStaleNs()),
+		}
+	case *lockstepv1.ClientFrame_GetRun:
+		return history.Command{
+			Kind:      history.CommandGetRun,
+			Path:      b.GetRun.GetPath(),
+			ID:        b.GetRun.GetId(),
+			Schedule:  b.GetRun.GetSchedule(),
+			TimeZone:  b.GetRun.GetTimeZone(),
+			StartTime: b.GetRun.GetStartTime(),
+			Stale:     time.Duration(b.GetRun.GetConsistency().GetStaleNs()),
+		}
+	case *lockstepv1.ClientFrame_ListRuns:
+		return history.Command{
+			Kind:      history.CommandListRuns,
+			Path:      b.ListRuns.GetPrefix(),
+			Exact:     b.ListRuns.GetExact(),
+			Limit:     b.ListRuns.GetLimit(),
+			AfterPath: b.ListRuns.GetAfterPath(),
+			AfterID:   b.ListRuns.GetAfterId(),
+			Stale:     time.Duration(b.ListRuns.GetConsistency().GetStaleNs()),
 		}
 	}
 	return history.Command{}
@@ -684,6 +750,17 @@ func copiedValueOf(m *lockstepv1.CopiedValue) history.CopiedValue {
 		NonceHash: m.GetNonceHash(),
 		ExpiresIn: time.Duration(m.GetExpiresInNs()),
 		Floor:     m.GetFloor(),
+	}
+}
+
+func rateLimitOf(m *lockstepv1.RateLimit) history.RateLimit {
+	return history.RateLimit{
+		Path:   m.GetPath(),
+		Key:    string(m.GetKey()),
+		Rate:   m.GetRate(),
+		Period: time.Duration(m.GetPeriodNs()),
+		Burst:  m.GetBurst(),
+		Cost:   m.GetCost(),
 	}
 }
 

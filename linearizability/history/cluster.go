@@ -18,6 +18,14 @@ type Entry struct {
 	Unknown bool     `json:"unknown,omitzero"`
 	// Table is that node's table of routes after the entry. It is set if it has changed, and in the first entry of an epoch.
 	Table RouteTable `json:"table,omitzero"`
+	// Runs has the changes of run records, which follow Changes in the audit log.
+	Runs []RunChange `json:"runs,omitempty"`
+}
+
+// RunChange is a run that has entered its state, or was deleted.
+type RunChange struct {
+	Run     Run  `json:"run"`
+	Deleted bool `json:"deleted,omitzero"`
 }
 
 // Applied records how far a node has applied the log.

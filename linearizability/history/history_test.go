@@ -118,6 +118,9 @@ func fill(t testing.TB, v reflect.Value, n *uint64) {
 		case List[string]:
 			v.SetString(string(filled[string](t, n)))
 			return
+		case List[RateLimit]:
+			v.SetString(string(filled[RateLimit](t, n)))
+			return
 		case List[Told]:
 			v.SetString(string(filled[Told](t, n)))
 			return

@@ -65,6 +65,11 @@ type Call struct {
 	HTTP       bool   `json:"http,omitzero"`
 	// Program has the commands for a Redis port.
 	Program List[Statement] `json:"program,omitzero"`
+	// Limits has the rate limits to charge or reset, with their plain keys.
+	Limits List[RateLimit] `json:"limits,omitzero"`
+	// Retry and Rerun allow a run ID to start again.
+	Retry bool `json:"retry,omitzero"`
+	Rerun bool `json:"rerun,omitzero"`
 }
 
 // Return is the end of an operation. An operation whose process died has none.
@@ -171,6 +176,17 @@ const (
 	OpFollow Operation = 41
 	// OpUseReleased calls the method Data of an acquisition that was released: Session, Owner, Path, Token. It must fail.
 	OpUseReleased Operation = 42
+	// OpTakePermits: Limits, Wait. OutcomeOK means allowed.
+	OpTakePermits Operation = 43
+	// OpResetLimiter: Limits.
+	OpResetLimiter Operation = 44
+	// OpRunOnce: Path, Data (the normalized run ID), Retry, Rerun, TTL (the retention). OutcomeOK means
+	// that the run has succeeded, in this call or in another.
+	OpRunOnce Operation = 45
+	// OpJob is the job of its worker's OpRunOnce: Path, Data, Token. It fails if it is interrupted.
+	OpJob Operation = 46
+	// OpDeleteRun: Path, Data.
+	OpDeleteRun Operation = 47
 )
 
 var operationNames = names{
@@ -206,6 +222,11 @@ var operationNames = names{
 	OpProgram:        "program",
 	OpFollow:         "follow",
 	OpUseReleased:    "use-released",
+	OpTakePermits:    "take-permits",
+	OpResetLimiter:   "reset-limiter",
+	OpRunOnce:        "run-once",
+	OpJob:            "job",
+	OpDeleteRun:      "delete-run",
 }
 
 // Outcome is how an operation ended for its caller.

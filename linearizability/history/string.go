@@ -45,7 +45,8 @@ func (h Header) String() string {
 func (c Call) String() string {
 	return fmt.Sprintf("%s calls %s%s", c.Worker, c.Title(), set("", c.Mode, "and", c.And, "session", c.Session, "owner", c.Owner,
 		"token", c.Token, "permits", c.Permits, "wait", lasting(c.Wait), "hold", lasting(c.Hold), "lock delay", lasting(c.Delay),
-		"data", c.Data, "if version", c.Version, "stale", lasting(c.Stale), "TTL", lasting(c.TTL), "", c.Program))
+		"data", c.Data, "if version", c.Version, "stale", lasting(c.Stale), "TTL", lasting(c.TTL), "", c.Program,
+		"", c.Limits, "retry", c.Retry, "rerun", c.Rerun))
 }
 
 // Title returns the operation and its lock.
@@ -75,7 +76,8 @@ func (c Command) String() string {
 	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + set("", c.Mode, "and", c.And, "session", c.Session,
 		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.Version,
 		"target", c.Target, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
-		"term", c.Term, "wait", lasting(c.Wait), "stale", lasting(c.Stale), "lease", c.lease(), "keys", c.Keys, "again", c.IsRetry)
+		"term", c.Term, "wait", lasting(c.Wait), "stale", lasting(c.Stale), "lease", c.lease(), "keys", c.Keys, "again", c.IsRetry,
+		"", c.Limits, "withdraw", c.Withdraw, "run", c.ID, "retry", c.Retry, "rerun", c.Rerun, "", c.Outcome)
 }
 
 // lease returns the start of the secret's hash, which is all that names a lease in its commands.
@@ -95,11 +97,14 @@ func (r Result) String() string {
 		}
 		token = 0
 	}
+	if r.Kind == ResultRateDecision {
+		s += set("allowed", r.Allowed, "queued", r.Queued, "available", r.Available, "retry after", r.RetryAfter)
+	}
 	return s + set("", r.Reason, "", r.Code, "limit", r.Limit, "quota", r.Quota, "permission", r.Permission, "on", r.Path,
 		"", r.EndReason, "cluster", r.Cluster, "unconfirmed", r.Unconfirmed, "", r.Cancel,
 		"session", r.Session, "token", token,
 		"waiter", r.Waiter, "ahead", r.Ahead, "remaining", r.Remaining, "version", r.Version,
-		"changed", r.Changed, "keys", r.Keys, "at", r.Position)
+		"changed", r.Changed, "keys", r.Keys, "run", r.Run.ID, "", r.Run.State, "attempt", r.Run.Attempts, "at", r.Position)
 }
 
 // changeWords are printed between the session, if any, and the path. Other kinds print their names.

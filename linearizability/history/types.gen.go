@@ -57,11 +57,28 @@ type Command struct {
 	For          time.Duration          `json:"for_ns,omitzero"`
 	Values       List[CopiedValue]      `json:"values,omitzero"`
 	Digest       uint64                 `json:"digest,omitzero,string"`
+	Limits       List[RateLimit]        `json:"limits,omitzero"`
+	RequestID    string                 `json:"request_id,omitzero"`
+	Withdraw     bool                   `json:"withdraw,omitzero"`
+	Key          string                 `json:"key,omitzero"`
+	ID           string                 `json:"id,omitzero"`
+	Schedule     string                 `json:"schedule,omitzero"`
+	TimeZone     string                 `json:"time_zone,omitzero"`
+	StartTime    string                 `json:"start_time,omitzero"`
+	NonceHash    string                 `json:"nonce_hash,omitzero"`
+	Host         string                 `json:"host,omitzero"`
+	Retry        bool                   `json:"retry,omitzero"`
+	Rerun        bool                   `json:"rerun,omitzero"`
+	RetentionMs  uint64                 `json:"retention_ms,omitzero"`
+	Outcome      RunState               `json:"outcome,omitzero"`
+	ClearFloor   bool                   `json:"clear_floor,omitzero"`
 	ForHold      bool                   `json:"for_hold,omitzero"`
 	Stale        time.Duration          `json:"stale_ns,omitzero"`
 	Limit        uint32                 `json:"limit,omitzero"`
 	AfterPath    string                 `json:"after_path,omitzero"`
 	AfterNumber  uint64                 `json:"after_number,omitzero"`
+	Exact        bool                   `json:"exact,omitzero"`
+	AfterID      string                 `json:"after_id,omitzero"`
 	// Checked means that a write requires the current value to have Version.
 	Checked bool `json:"checked,omitzero"`
 	// Hierarchy is what set-rules does to the hierarchy.
@@ -76,6 +93,8 @@ type Command struct {
 	Observed time.Duration `json:"observed_ns,omitzero"`
 	// SecretHash is in hex. For a session, only the log has it.
 	SecretHash string `json:"secret_hash,omitzero"`
+	// RequestHash replaces RequestID in the log.
+	RequestHash string `json:"request_hash,omitzero"`
 	// Principal opens a session. Only the log has it.
 	Principal string `json:"principal,omitzero"`
 }
@@ -114,14 +133,21 @@ const (
 	CommandDrain               CommandKind = 28
 	CommandCopyValues          CommandKind = 29
 	CommandTransferRange       CommandKind = 30
-	CommandBindSession         CommandKind = 31
-	CommandGetSession          CommandKind = 32
-	CommandValidate            CommandKind = 33
-	CommandListLocks           CommandKind = 34
-	CommandListSessions        CommandKind = 35
-	CommandListWaiters         CommandKind = 36
-	CommandGetStatus           CommandKind = 37
-	CommandGetLock             CommandKind = 38
+	CommandTakePermits         CommandKind = 31
+	CommandResetLimiter        CommandKind = 32
+	CommandStartRun            CommandKind = 33
+	CommandFinishRun           CommandKind = 34
+	CommandDeleteRun           CommandKind = 35
+	CommandBindSession         CommandKind = 36
+	CommandGetSession          CommandKind = 37
+	CommandValidate            CommandKind = 38
+	CommandListLocks           CommandKind = 39
+	CommandListSessions        CommandKind = 40
+	CommandListWaiters         CommandKind = 41
+	CommandGetStatus           CommandKind = 42
+	CommandGetLock             CommandKind = 43
+	CommandGetRun              CommandKind = 44
+	CommandListRuns            CommandKind = 45
 )
 
 var commandKindNames = names{
@@ -155,6 +181,11 @@ var commandKindNames = names{
 	CommandDrain:               "drain",
 	CommandCopyValues:          "copy-values",
 	CommandTransferRange:       "transfer-range",
+	CommandTakePermits:         "take-permits",
+	CommandResetLimiter:        "reset-limiter",
+	CommandStartRun:            "start-run",
+	CommandFinishRun:           "finish-run",
+	CommandDeleteRun:           "delete-run",
 	CommandBindSession:         "bind-session",
 	CommandGetSession:          "get-session",
 	CommandValidate:            "validate",
@@ -163,6 +194,8 @@ var commandKindNames = names{
 	CommandListWaiters:         "list-waiters",
 	CommandGetStatus:           "get-status",
 	CommandGetLock:             "get-lock",
+	CommandGetRun:              "get-run",
+	CommandListRuns:            "list-runs",
 }
 
 // String returns the value's word.
@@ -488,6 +521,16 @@ type CopiedValue struct {
 	NonceHash string        `json:"nonce_hash,omitzero"`
 	ExpiresIn time.Duration `json:"expires_in_ns,omitzero"`
 	Floor     string        `json:"floor,omitzero"`
+}
+
+// RateLimit is lockstep.v1.RateLimit, whose comments describe the fields.
+type RateLimit struct {
+	Path   string        `json:"path,omitzero"`
+	Key    string        `json:"key,omitzero"`
+	Rate   uint64        `json:"rate,omitzero"`
+	Period time.Duration `json:"period_ns,omitzero"`
+	Burst  uint64        `json:"burst,omitzero"`
+	Cost   uint64        `json:"cost,omitzero"`
 }
 
 // Bucket is lockstep.v1.Bucket, whose comments describe the fields.

@@ -16,6 +16,9 @@ type View struct {
 	Locks    []Lock        `json:"locks,omitempty"`
 	Sessions []SessionInfo `json:"sessions,omitempty"`
 	Waiters  []Waiter      `json:"waiters,omitempty"`
+	Runs     []Run         `json:"runs,omitempty"`
+	// RunID is the ID that get-run has resolved.
+	RunID string `json:"run_id,omitzero"`
 
 	// Held is the result of validate: whether the grant exists.
 	Held bool `json:"held,omitzero"`

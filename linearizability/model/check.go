@@ -29,6 +29,12 @@ func invalid(c *history.Command) bool {
 		return invalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.Outers.Items()) > maxOuters
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease, history.CommandChangeKeys:
 		return invalidLease(c)
+	case history.CommandTakePermits:
+		return invalidTake(c)
+	case history.CommandResetLimiter:
+		return !validPath(c.Path)
+	case history.CommandStartRun, history.CommandFinishRun, history.CommandDeleteRun:
+		return invalidRun(c)
 	}
 	if c.Session == 0 || c.Sequence < 1 || c.Sequence > maxSequence || c.AckedThrough >= c.Sequence {
 		return true
@@ -129,7 +135,8 @@ func invalidDrain(c *history.Command) bool {
 func invalidCopy(c *history.Command) bool {
 	values := c.Values.Items()
 	for i, v := range values {
-		if !validPath(v.Path) || i > 0 && v.Path <= values[i-1].Path || len(v.Data) > maxValueBytes || (v.Data == "") != (v.Version == 0) {
+		if !validPath(v.Path) || i > 0 && keyOfCopy(v).compare(keyOfCopy(values[i-1])) <= 0 || v.Run.State == history.RunRunning ||
+			len(v.Data) > maxValueBytes || (v.Data == "") != (v.Version == 0) {
 			return true
 		}
 	}

@@ -15,6 +15,9 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 	}
 	locks, bytes := len(s.locks), s.usageBy(func(string) bool { return true }).Values
 	for _, v := range c.Values.Items() {
+		if v.Kind != 0 {
+			continue
+		}
 		if s.locks[v.Path] == nil && v.Data != "" {
 			locks++
 		}
@@ -26,9 +29,16 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 	case bytes > int(s.limits.ValueBytes):
 		return s.exhausted(limitValues)
 	}
+	if limit := s.limitForCopies(c.Values.Items()); limit != "" {
+		return s.exhausted(limit)
+	}
 	s.copies[c.Range] = c.Number
 	s.forgetCopies()
 	for _, v := range c.Values.Items() {
+		if v.Kind != 0 {
+			s.copyRecord(v)
+			continue
+		}
 		l := s.lock(v.Path)
 		l.value = history.Value{Data: v.Data, Version: v.Version}
 		l.writer = v.Principal

@@ -34,6 +34,9 @@ func (s *Service) Renew(e history.Epoch) {
 		x.lease.claimBy = 0
 		s.keepHolds(x, max(x.ttl, x.lease.longest, e.Hold))
 	}
+	for _, r := range s.records {
+		r.pollers = nil
+	}
 	s.touched = nil
 	s.requeueing = pass{}
 	s.reordered = false

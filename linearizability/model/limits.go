@@ -61,6 +61,17 @@ const (
 	memoryOfLease   = 1536
 	memoryOfReceipt = 256
 
+	// tenYears limits periods, refill times and retentions.
+	tenYears        = 10 * 366 * 24 * time.Hour
+	maxRate         = 1e15
+	maxLimitsAtOnce = 8
+	maxPollers      = 1024
+	maxPoll         = 5 * time.Second
+	pollGrace       = 3 * time.Second
+	maxPollBackoff  = 250 * time.Millisecond
+	maxRunIDBytes   = 256
+	maxEvictions    = 4
+
 	// maxDrain bounds a drain, and movingHint is the time after which it asks clients to try again.
 	maxDrain        = time.Minute
 	movingHint      = 50 * time.Millisecond
@@ -81,6 +92,7 @@ const (
 	limitLeases   = "waiting leases of one principal"
 	limitCount    = "acquisitions per grant"
 	limitValues   = "bytes of values"
+	limitCharges  = "recent rate limit requests"
 	limitRules    = "namespaces and locks with rules of their own"
 )
 

@@ -26,6 +26,16 @@ func (a *ACL) quota(principal string, bound func(q history.Quota) uint32) int {
 	return int(best)
 }
 
+// namespaceQuota returns a namespace's own limit, or else the limit for "/"; 0 means none.
+func (a *ACL) namespaceQuota(namespace string, limit func(q history.Quota) uint32) (quota int) {
+	for _, q := range a.quotas {
+		if limit(q) != 0 && (q.Namespace == namespace || q.Namespace == everything && quota == 0) {
+			quota = int(limit(q))
+		}
+	}
+	return quota
+}
+
 // overQuota rejects a request for locks that would exceed a quota of its principal.
 func (s *Service) overQuota(w *waiter, waits bool) history.Result {
 	principal := w.session.principal
@@ -52,16 +62,12 @@ func (s *Service) addsLocks(w *waiter) bool {
 
 // overNamespaceQuota rejects a request that needs more locks of a namespace than may be in use in it.
 func (s *Service) overNamespaceQuota(path string, more int) history.Result {
-	namespace, quota := namespaceOf(path), uint32(0)
-	for _, q := range s.acl.quotas {
-		if q.Namespace == namespace || q.Namespace == everything && quota == 0 {
-			quota = q.Locks
-		}
-	}
-	if more == 0 || quota == 0 || len(s.paths(namespace))+more <= int(quota) {
+	namespace := namespaceOf(path)
+	quota := s.acl.namespaceQuota(namespace, func(q history.Quota) uint32 { return q.Locks })
+	if more == 0 || quota == 0 || len(s.paths(namespace))+more <= quota {
 		return history.Result{}
 	}
-	return s.overLimit(history.ReasonQuota, "locks in use in "+namespace, int(quota))
+	return s.overLimit(history.ReasonQuota, "locks in use in "+namespace, quota)
 }
 
 // validACL reports whether a list is complete, in order and without retries.
@@ -78,7 +84,9 @@ func validACL(l history.ACL) bool {
 	for i, q := range quotas {
 		named := q.Namespace != ""
 		switch {
-		case named && (q != history.Quota{Namespace: q.Namespace, Locks: q.Locks}), !named && !validPattern(q.Principal):
+		case named && (q != history.Quota{Namespace: q.Namespace, Locks: q.Locks, Limiters: q.Limiters, Runs: q.Runs}):
+			return false
+		case !named && !validPattern(q.Principal):
 			return false
 		case named && q.Namespace != everything && (!validPath(q.Namespace) || namespaceOf(q.Namespace) != q.Namespace):
 			return false

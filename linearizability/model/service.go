@@ -50,6 +50,11 @@ type Service struct {
 	// soonest is a lower bound of the earliest deadline; 0 means that there is none.
 	soonest time.Duration
 
+	// records is sorted by kind, path and ID, and charges by time.
+	records     []*record
+	charges     []*charge
+	lastArrival uint64
+
 	changes []history.Change
 
 	// table is nil without a federation. copies has the number of the last copy of values into each range.
@@ -97,11 +102,14 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	}
 	s.endEmptyLeases()
 	s.forgetReceipts()
+	s.interruptRuns()
+	s.expireRecords()
 	results := make([]history.Result, len(e.Commands))
 	s.step(func() {
 		for i := range e.Commands {
 			results[i] = s.execute(&e.Commands[i])
 			s.endEmptyLeases()
+			s.interruptRuns()
 		}
 	})
 	return results, s.changes
@@ -144,6 +152,16 @@ func (s *Service) execute(c *history.Command) history.Result {
 		return s.releaseLease(c)
 	case history.CommandChangeKeys:
 		return s.changeKeys(c)
+	case history.CommandTakePermits:
+		return s.takePermits(c)
+	case history.CommandResetLimiter:
+		return s.resetLimiter(c)
+	case history.CommandStartRun:
+		return s.startRun(c)
+	case history.CommandFinishRun:
+		return s.finishRun(c)
+	case history.CommandDeleteRun:
+		return s.deleteRun(c)
 	default:
 		return s.request(c)
 	}

@@ -136,7 +136,8 @@ func (s *Service) spread(x *session, c *history.Command) history.Result {
 	if r := s.rejectUses(use{c.Path, true}); r.Reason != 0 {
 		return r
 	}
-	if _, used := s.Lock(c.Path); used {
+	hasRuns := first(s.budgetOf(history.RecordRun).used, func(r *record) bool { return r.path == c.Path }) != nil
+	if _, used := s.Lock(c.Path); used || hasRuns {
 		return s.reject(history.ReasonRoutes)
 	}
 	next := s.table.clone()

@@ -5,7 +5,7 @@ import "lockstep/linearizability/history"
 // Usage is what a principal uses.
 type Usage struct {
 	// Locks are those that it holds, waits for, has left behind, or closed with a lock delay.
-	Sessions, Leases, Waiters, Locks, Rules int
+	Sessions, Leases, Waiters, Locks, Rules, Limiters, Runs int
 	// Memory and Values are bytes.
 	Memory, Values int
 	// share is what counts towards its share of all locks.
@@ -16,6 +16,9 @@ type Usage struct {
 func (s *Service) Usage(principal string) Usage {
 	u := s.usageOf(principal)
 	u.share = 0
+	own := func(r *record) bool { return r.principal == principal }
+	u.Limiters = len(those(s.budgetOf(history.RecordLimiter).used, own))
+	u.Runs = len(those(s.budgetOf(history.RecordRun).used, own))
 	return u
 }
 

@@ -132,6 +132,9 @@ func nameOf(c *history.Command) requestName {
 	if ofLease(c) {
 		return requestName{secret: c.SecretHash}
 	}
+	if ofRecord(c) {
+		return requestName{secret: c.RequestHash + c.NonceHash + c.ID}
+	}
 	return requestName{session: c.Session, number: c.Sequence}
 }
 

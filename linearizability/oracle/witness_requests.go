@@ -13,6 +13,9 @@ func (w *witness) request(l history.Line, e history.Request) {
 	name := callName{e.Client, e.Call}
 	a := w.asked[name]
 	if a == nil {
+		if ofRecord(&e.Command) {
+			e.Command = asLogged(e.Command, w.aclHistory.principals[e.Client])
+		}
 		a = &asked{command: e.Command, first: l.Seq, principal: w.aclHistory.principals[e.Client]}
 		w.asked[name] = a
 		if e.Command.Kind == history.CommandAcquireLease && e.Command.SecretHash == "" {
@@ -46,6 +49,10 @@ func (a *asked) asks(c *history.Command) bool {
 		sent := a.command
 		sent.Cluster = c.Cluster // the node adds it
 		return sent == *c
+	case history.CommandStartRun:
+		sent := a.command
+		sent.StartTime = c.StartTime // the leader adds it
+		return sent == *c
 	case history.CommandOpenSession:
 		return a.command.Kind == c.Kind && a.command.TTL == c.TTL && a.command.Grace == c.Grace && a.command.Label == c.Label
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease:
@@ -62,7 +69,7 @@ func (w *witness) executed(l history.Line, index uint64, c *history.Command, r h
 		w.keysExecuted(&execution{seq: l.Seq, index: index, command: *c, result: r})
 		return
 	}
-	if c.Sequence == 0 && c.Kind != history.CommandOpenSession && !ofLease(c) {
+	if c.Sequence == 0 && c.Kind != history.CommandOpenSession && !sessionless(c) {
 		return // the service's own commands
 	}
 	n := nameOf(c)
@@ -117,7 +124,7 @@ func (w *witness) respond(l history.Line, e history.Response) {
 		// A node rejects this by the permissions that it knows, without the log.
 		a.decided = true
 		w.negative(l, e.Client, a, e.Result)
-	case ofLease(&a.command) && e.Result.Reason == history.ReasonForbidden &&
+	case sessionless(&a.command) && e.Result.Reason == history.ReasonForbidden &&
 		e.Result.Permission == "" && e.Result.Limit == "": // the leader keeps principals without any permission out of the log
 		a.decided = true
 		w.checked()
@@ -138,7 +145,7 @@ func (w *witness) decided(l history.Line, client string, a *asked, r history.Res
 	var last *execution
 	for i := range w.executions[n] {
 		x := &w.executions[n][i]
-		if !a.asks(&x.command) || ofLease(&x.command) && x.seq < a.first { // each retry for a lease gets a new answer
+		if !a.asks(&x.command) || sessionless(&x.command) && x.seq < a.first { // each retry gets a new response
 			continue
 		}
 		last = x

@@ -28,6 +28,13 @@ func (w *witness) shows(r *read) {
 	case history.CommandListWaiters:
 		rows, more := filtered.Waiters(c.Path, c.AfterPath, c.AfterNumber, page(c.Limit))
 		compareRows(w, r, r.view.Waiters, rows, more, equal)
+	case history.CommandListRuns:
+		rows, more := filtered.Runs(c.Path, c.AfterPath, c.AfterID, page(c.Limit))
+		compareRows(w, r, r.view.Runs, rows, more, equal)
+	case history.CommandGetRun:
+		rows, _ := filtered.Runs(c.Path, "", "", 0 /* limit */)
+		rows = slices.DeleteFunc(rows, func(run history.Run) bool { return run.Path != c.Path || run.ID != r.view.RunID })
+		compareRows(w, r, r.view.Runs, rows, false /* more */, equal)
 	case history.CommandValidate:
 		g, stands := w.model.Validate(c.Session, c.Owner, c.Path, c.Token)
 		w.validated(r, g, stands)

@@ -15,6 +15,7 @@ func Entry(a *replica.Applied) history.Entry {
 		Commands: To[[]history.Command](a.Entry.Commands),
 		Results:  To[[]history.Result](a.Outcome.Results),
 		Changes:  To[[]history.Change](a.Outcome.Events),
+		Runs:     To[[]history.RunChange](a.Outcome.Runs),
 	}
 }
 
@@ -36,4 +37,6 @@ var renamed = map[string]string{
 	"Range.Prefix":      "Path",
 	"Waiter.ID":         "Waiter",
 	"SessionInfo.ID":    "Session",
+
+	"RateDecision.Remaining": "Available",
 }

@@ -79,6 +79,8 @@ func historyLimits(l engine.Limits) history.Limits {
 // concerns keys. One request in moves is that of a mover. 0 means none.
 type mix struct {
 	acls, leases, keys, moves int
+	// One command in records concerns rate limiters or runs.
+	records int
 	// lowMemory makes clients hoard locks under a memory limit that one principal can exhaust.
 	lowMemory bool
 }
@@ -104,8 +106,9 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		e, m = engine.New(engine.Config{Limits: limits, Epoch: 1}), model.New(same)
 	}
 	w.keys, w.key = with.keys, m.Key
+	w.records, w.engine = with.records, func() *engine.Engine { return e }
 	if with.moves > 0 {
-		w.federate(with.moves, func() *engine.Engine { return e })
+		w.federate(with.moves)
 	}
 	for index := uint64(1); index < 400; index++ {
 		entry := w.entry(index)
@@ -239,7 +242,7 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	for _, u := range e.Usages() {
 		require.Equal(t, model.Usage{
 			Sessions: int(u.Sessions), Waiters: int(u.Waiters), Locks: int(u.Grants + u.Wanted + u.Leftovers), Rules: int(u.Rules),
-			Memory: u.Memory, Values: u.ValueBytes, Leases: int(u.Leases),
+			Memory: u.Memory, Values: u.ValueBytes, Leases: int(u.Leases), Limiters: int(u.Limiters), Runs: int(u.Runs),
 		}, m.Usage(u.Principal), "%s: %v", where, u)
 	}
 	c := e.Counts()

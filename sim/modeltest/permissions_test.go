@@ -62,6 +62,11 @@ func (w *world) setACL(r engine.Request) engine.Command {
 			c.List.Quotas = append(c.List.Quotas, authz.Quota{Namespace: namespace, Locks: 1 + w.rng.Uint32N(4)})
 		}
 	}
+	if w.records > 0 {
+		for i := range c.List.Quotas {
+			c.List.Quotas[i].Limiters, c.List.Quotas[i].Runs = w.rng.Uint32N(4), w.rng.Uint32N(6)
+		}
+	}
 	if w.chance(10) {
 		c.List.Revoked = []authz.Revoked{{Principal: pick(w, "p0", "p1", "q"), Before: 1 + w.rng.Int64N(2)}}
 	}
@@ -107,6 +112,8 @@ func filteredViewsAgree(t *testing.T, where string, rng *rand.Rand, v *engine.Vi
 		comparePage(t, where, historyconv.To[[]history.Lock](collect(filtered.Locks(prefix, ""))), rows, limit, more)
 		waiters, more := same.Waiters(prefix, "", 0, limit)
 		comparePage(t, where, historyconv.To[[]history.Waiter](collect(filtered.Waiters(prefix, "", 0))), waiters, limit, more)
+		runs, more := same.Runs(prefix, "/a", "v0", limit)
+		comparePage(t, where, historyconv.To[[]history.Run](collect(filtered.Runs(prefix, "/a", "v0"))), runs, limit, more)
 		sessions, more := same.Sessions(0, limit)
 		comparePage(t, where, historyconv.To[[]history.SessionInfo](collect(filtered.Sessions(0))), sessions, limit, more)
 	}

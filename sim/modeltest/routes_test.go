@@ -17,8 +17,8 @@ import (
 )
 
 // federate makes the world that of cluster a, beside b and c.
-func (w *world) federate(moves int, current func() *engine.Engine) {
-	w.moves, w.engine = moves, current
+func (w *world) federate(moves int) {
+	w.moves = moves
 	w.paths = append(w.paths, "/s/1", "/s/x{1}", "/s/1/y", "/s/2", "/s/{}3")
 }
 
@@ -103,6 +103,9 @@ func (w *world) copyValues(r engine.Request, table *routes.Table) engine.Command
 			}
 			c.Values = append(c.Values, v)
 		}
+	}
+	if w.records > 0 {
+		w.copyRecords(c)
 	}
 	return c
 }

@@ -48,6 +48,11 @@ type world struct {
 	keys    int
 	key     func(path string) history.KeyState
 	changes []*engine.ChangeKeys
+	// records is n if one command in n concerns rate limiters or runs, and 0 for none.
+	records int
+	sent    []engine.Command
+	// started is the StartRun that last succeeded, until a command follows up on it.
+	started engine.Command
 	// moves is n if one request in n is that of a mover, and 0 for none. engine returns the state after the last entry.
 	moves  int
 	engine func() *engine.Engine
@@ -126,6 +131,8 @@ func (w *world) entry(index uint64) engine.Entry {
 func (w *world) command() engine.Command {
 	p := pick(w, w.people...)
 	switch n := w.rng.IntN(100); {
+	case w.records > 0 && w.chance(w.records):
+		return w.onRecords(p)
 	case w.keys > 0 && w.chance(w.keys):
 		return w.changeKeys(p)
 	case w.leases > 0 && w.chance(w.leases):
@@ -380,6 +387,8 @@ func (w *world) note(commands []engine.Command, results []engine.Result) {
 					*p = person{name: p.name, session: r.Session}
 				}
 			}
+		case *engine.RunStarted:
+			w.started = commands[i]
 		case *engine.Leased:
 			w.noteLease(commands[i], r)
 		}

@@ -42,6 +42,8 @@ type dueRecord struct {
 	epoch uint64
 	// endedBy is the principal that has deleted or overwritten the key, if the change ends one so.
 	endedBy *string
+	// onRun is the action for a change of a run record, which has no Kind.
+	onRun audit.Action
 }
 
 // Logged takes an entry of the cluster's log, before any node can have a record of it.
@@ -66,7 +68,17 @@ func (i *Checker) Logged(epoch uint64, e history.Entry) {
 		_, known := i.audits.principals[c.Session]
 		isLease := leases[c.Session] || leaseRejected && !known
 		if actions[c.Kind] != nil && (c.Kind != history.ChangeQueued || isLease) {
-			i.audits.due = append(i.audits.due, dueRecord{c, epoch, enders[c.Token]})
+			i.audits.due = append(i.audits.due, dueRecord{Change: c, epoch: epoch, endedBy: enders[c.Token]})
+		}
+	}
+	for n, c := range e.Runs {
+		at := history.Position{Index: e.Index, N: uint32(len(e.Changes) + n + 1)}
+		d := dueRecord{Change: history.Change{Position: at, Path: c.Run.Path, Token: c.Run.Token}, epoch: epoch, onRun: audit.RunRepeated}
+		if c.Deleted {
+			d.onRun = audit.RunDeleted
+		}
+		if c.Deleted || c.Run.State == history.RunRunning && c.Run.Attempts > 1 {
+			i.audits.due = append(i.audits.due, d)
 		}
 	}
 }
@@ -139,7 +151,7 @@ func (i *Checker) recordIsTrue(node string, r *audit.Record) {
 	}
 	i.checkComplete(node, at)
 	i.audits.next[node] = at + 1
-	called := slices.Contains(actions[d.Kind], r.Action)
+	called := slices.Contains(actions[d.Kind], r.Action) || d.onRun != "" && r.Action == d.onRun
 	if want, forced := endings[d.Reason]; forced && d.Kind == history.ChangeGrantEnded {
 		if d.endedBy != nil && *d.endedBy == r.Principal {
 			want = audit.KeyDropped

@@ -13,9 +13,11 @@ var commands = union{
 	has: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
-	// The first of them is history.FirstRead.
 	last: []protoreflect.Name{
+		"take_permits", "reset_limiter", "start_run", "finish_run", "delete_run",
+		// The first read is history.FirstRead.
 		"bind_session", "get_session", "validate", "list_locks", "list_sessions", "list_waiters", "get_status", "get_lock",
+		"get_run", "list_runs",
 	},
 	own: []field{
 		{key: "checked", typ: "bool", doc: "means that a write requires the current value to have Version"},
@@ -25,6 +27,7 @@ var commands = union{
 		{key: "term", typ: "uint64", doc: "is the term in which the service decided"},
 		{key: "observed_ns", typ: "time.Duration", doc: "is how long the leader has observed a session's silence"},
 		{key: "secret_hash", typ: "string", doc: "is in hex. For a session, only the log has it"},
+		{key: "request_hash", typ: "string", doc: "replaces RequestID in the log"},
 		{key: "principal", typ: "string", doc: "opens a session. Only the log has it"},
 	},
 }
@@ -66,6 +69,7 @@ var mappings = []mapping{
 	{message: "FederatedCluster"},
 	{message: "RouteTable"},
 	{message: "CopiedValue"},
+	{message: "RateLimit"},
 	{message: "Bucket"},
 	{message: "Run"},
 	{message: "Event", unobserved: true},
@@ -104,6 +108,8 @@ var omitted = []string{
 	// Secrets.
 	"OpenSession.secret", "BindSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",
 	"ChangeKeys.secret", "StartRunResponse.nonce",
+	// Package trafficlog hashes this into Command.Key.
+	"ResetLimiter.binary_key",
 	// Package trafficlog joins these into Command.Hierarchy.
 	"SetRules.hierarchy", "SetRules.remove",
 	// What only one node knows, which does not follow from the log.
@@ -139,6 +145,7 @@ var renamed = map[string]string{
 	"acknowledged_through": "acked", "seen_through": "seen", "if_version": "version", "deadlocks": "scheme",
 	"prefix": "path", "ListLocks.after": "after_path", "ListSessions.after": "after_number", "after_waiter": "after_number",
 	"holder": "grant", "outcome": "cancel", "grants_position": "grants_changed", "Event.node": "name", "Event.principal": "name",
+	"FinishRun.outcome": "outcome", "StartRun.nonce": "nonce_hash", "FinishRun.nonce": "nonce_hash",
 }
 
 // spelled has the names in a history that Go spells differently.

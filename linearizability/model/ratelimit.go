@@ -1,0 +1,261 @@
+package model
+
+import (
+	"cmp"
+	"math"
+	"math/big"
+	"slices"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// limiter is a token bucket in rational numbers.
+type limiter struct {
+	// used is the number of permits in use at the log time refilled. rate is per nanosecond.
+	used, rate *big.Rat
+	refilled   time.Duration
+	pollers    []*poller
+}
+
+// poller is a request in a limiter's queue.
+type poller struct {
+	request, principal string
+	cost               int64
+	arrival            uint64
+	pollAt             time.Duration
+}
+
+// charge is the receipt of an allowed request or a reset.
+type charge struct {
+	request, principal string
+	at                 time.Duration
+	available          uint64
+}
+
+// newcomer is the arrival number of a request that has no place in a queue.
+const newcomer uint64 = math.MaxUint64
+
+func plus(x *big.Rat, n int64) *big.Rat   { return new(big.Rat).Add(x, big.NewRat(n, 1)) }
+func times(x *big.Rat, n int64) *big.Rat  { return new(big.Rat).Mul(x, big.NewRat(n, 1)) }
+func rateOf(l history.RateLimit) *big.Rat { return big.NewRat(int64(l.Rate), int64(l.Period)) }
+
+func roundUp(x *big.Rat) *big.Int {
+	n := new(big.Int).Neg(x.Num())
+	return n.Neg(n.Div(n, x.Denom()))
+}
+
+// refillTime returns how long a rate needs for some permits, or 0 if their number is negative.
+func refillTime(permits, rate *big.Rat) time.Duration {
+	switch d := roundUp(new(big.Rat).Quo(permits, rate)); {
+	case d.Sign() < 0:
+		return 0
+	case d.IsInt64():
+		return time.Duration(d.Int64())
+	}
+	return math.MaxInt64
+}
+
+func invalidTake(c *history.Command) bool {
+	limits, distinct := c.Limits.Items(), map[[2]string]bool{}
+	for _, l := range limits {
+		distinct[[2]string{l.Path, l.Key}] = true
+		switch {
+		case !validPath(l.Path), min(l.Rate, l.Cost) == 0, l.Cost > l.Burst, max(l.Rate, l.Burst) > maxRate:
+			return true
+		case !within(l.Period, time.Millisecond, tenYears), refillTime(big.NewRat(int64(l.Burst), 1), rateOf(l)) > tenYears:
+			return true
+		}
+	}
+	return len(limits) == 0 || len(limits) > maxLimitsAtOnce || len(distinct) < len(limits) || c.Wait < -1
+}
+
+// advance refills the bucket, and drops the requests that have stopped polling.
+func (l *limiter) advance(now time.Duration) {
+	l.used.Sub(l.used, times(l.rate, int64(now-l.refilled)))
+	if l.used.Sign() < 0 {
+		l.used = new(big.Rat)
+	}
+	l.refilled = now
+	l.pollers = those(l.pollers, func(p *poller) bool { return now < p.pollAt+pollGrace })
+}
+
+// setRate keeps the permits in use, rounded up to a multiple of 1/period.
+func (l *limiter) setRate(to history.RateLimit) {
+	l.rate = rateOf(to)
+	l.used.SetFrac(roundUp(times(l.used, int64(to.Period))), big.NewInt(int64(to.Period)))
+}
+
+// reserved returns the permits that a request must leave to earlier ones.
+func (l *limiter) reserved(arrival uint64) (permits int64) {
+	if arrival == newcomer && l.used.Sign() == 0 && len(l.pollers) > 0 && l.pollers[0].pollAt > l.refilled {
+		return 0 // the bucket overflows while the head of the queue sleeps
+	}
+	for _, p := range l.pollers {
+		if p.arrival < arrival {
+			permits += p.cost
+		}
+	}
+	return permits
+}
+
+// demand is one limit of a request, with its record. A new limiter's record is not stored yet.
+type demand struct {
+	history.RateLimit
+	*record
+}
+
+// turn returns the time until the limit allows the request.
+func (d demand) turn(arrival uint64) time.Duration {
+	return refillTime(plus(d.used, d.reserved(arrival)+int64(d.Cost)-int64(d.Burst)), d.rate)
+}
+
+func (s *Service) takePermits(c *history.Command) history.Result {
+	if earlier := s.chargeOf(c); earlier != nil {
+		return history.Result{Kind: history.ResultRateDecision, Allowed: true, Available: earlier.available, Position: s.position()}
+	}
+	var uses []use
+	for _, l := range c.Limits.Items() {
+		uses = append(uses, use{l.Path, !c.Withdraw})
+	}
+	if r := s.admit(c, history.Acquire, uses...); r.Reason != 0 {
+		return r
+	}
+	var demands []demand
+	arrival := newcomer
+	for _, l := range c.Limits.Items() {
+		r := cmp.Or(s.record(history.RecordLimiter, l.Path, l.Key), &record{
+			kind: history.RecordLimiter, path: l.Path, id: l.Key, principal: c.Principal, limiter: limiter{used: new(big.Rat), rate: rateOf(l)},
+		})
+		r.advance(s.now)
+		if p := first(r.pollers, func(p *poller) bool { return p.request == c.RequestHash }); p != nil {
+			arrival, r.pollers = p.arrival, remove(r.pollers, p)
+		}
+		demands = append(demands, demand{l, r})
+	}
+	switch {
+	case c.Withdraw:
+		return s.rateDecision(demands, history.Result{})
+	case slices.ContainsFunc(demands, func(d demand) bool { return d.turn(arrival) > 0 }):
+		return s.rateDecision(demands, s.denyOrQueue(c, demands, arrival))
+	}
+	return s.allow(c, demands)
+}
+
+func (s *Service) allow(c *history.Command, demands []demand) history.Result {
+	var added []*record
+	for _, d := range demands {
+		if !slices.Contains(s.records, d.record) {
+			added = append(added, d.record)
+		}
+	}
+	if r := cmp.Or(s.overCharges(c.Principal), s.overBudget(added...)); r.Reason != 0 {
+		return r
+	}
+	for _, r := range added {
+		s.addRecord(r)
+	}
+	for _, d := range demands {
+		d.setRate(d.RateLimit)
+		d.used = plus(d.used, int64(d.Cost))
+	}
+	r := s.rateDecision(demands, history.Result{Allowed: true})
+	s.charges = append(s.charges, &charge{c.RequestHash, c.Principal, s.now, r.Available})
+	return r
+}
+
+func (s *Service) denyOrQueue(c *history.Command, demands []demand, arrival uint64) history.Result {
+	for _, d := range demands {
+		if rateOf(d.RateLimit).Cmp(d.rate) > 0 {
+			d.setRate(d.RateLimit)
+		}
+	}
+	d := slices.MaxFunc(demands, func(a, b demand) int { return cmp.Compare(a.turn(arrival), b.turn(arrival)) })
+	turn, wait := d.turn(arrival), c.Wait
+	if wait == -1 {
+		wait = math.MaxInt64
+	}
+	switch {
+	case turn > wait:
+		return history.Result{RetryAfter: turn}
+	case len(d.pollers) >= maxPollers, arrival == newcomer && s.tooManyPollers(c.Principal):
+		return history.Result{Queued: true, RetryAfter: min(max(turn, time.Second), wait, maxPoll)}
+	case d.reserved(arrival) > int64(d.Burst-d.Cost): // back off behind a head that is late
+		turn = max(turn, min(s.now-d.pollers[0].pollAt, maxPollBackoff))
+	}
+	if arrival == newcomer {
+		s.lastArrival++
+		arrival = s.lastArrival
+	}
+	poll := min(turn, wait, maxPoll)
+	d.pollers = append(d.pollers, &poller{c.RequestHash, c.Principal, int64(d.Cost), arrival, s.now + poll})
+	slices.SortFunc(d.pollers, func(a, b *poller) int { return cmp.Compare(a.arrival, b.arrival) })
+	return history.Result{Queued: true, RetryAfter: poll}
+}
+
+// rateDecision completes a response.
+func (s *Service) rateDecision(demands []demand, r history.Result) history.Result {
+	r.Kind, r.Position = history.ResultRateDecision, s.position()
+	r.Available = maxRate
+	for _, d := range demands {
+		r.Available = min(r.Available, uint64(max(0, int64(d.Burst)-roundUp(d.used).Int64()-d.reserved(newcomer))))
+		s.scheduleCheck(d.record)
+	}
+	return r
+}
+
+func (s *Service) resetLimiter(c *history.Command) history.Result {
+	if s.chargeOf(c) != nil {
+		return s.done()
+	}
+	if r := cmp.Or(s.admit(c, history.Acquire, use{c.Path, true}), s.overCharges(c.Principal)); r.Reason != 0 {
+		return r
+	}
+	if r := s.record(history.RecordLimiter, c.Path, c.Key); r != nil {
+		r.used = new(big.Rat)
+		s.checkLimiter(r)
+	}
+	s.charges = append(s.charges, &charge{request: c.RequestHash, principal: c.Principal, at: s.now})
+	return s.done()
+}
+
+func (s *Service) chargeOf(c *history.Command) *charge {
+	return first(s.charges, func(earlier *charge) bool { return earlier.request == c.RequestHash })
+}
+
+func (s *Service) overCharges(principal string) history.Result {
+	own := those(s.charges, func(c *charge) bool { return c.principal == principal })
+	if limit := s.exceeded(principal, limitCharges, max(64, 2*uint64(s.limits.Locks)), len(s.charges)+1, len(own)+1); limit != "" {
+		return s.exhausted(limit)
+	}
+	return history.Result{}
+}
+
+func (s *Service) tooManyPollers(principal string) bool {
+	all, own := 1, 1
+	for _, r := range s.records {
+		all += len(r.pollers)
+		own += len(those(r.pollers, func(p *poller) bool { return p.principal == principal }))
+	}
+	return s.exceeded(principal, "rate limit waiters", max(8, uint64(s.limits.Locks)/20), all, own) != ""
+}
+
+// scheduleCheck makes sure that a limiter is checked when a poller may be gone or, without pollers,
+// when it is full.
+func (s *Service) scheduleCheck(r *record) {
+	in := refillTime(r.used, r.rate)
+	if len(r.pollers) > 0 {
+		in = slices.MinFunc(r.pollers, func(a, b *poller) int { return cmp.Compare(a.pollAt, b.pollAt) }).pollAt + pollGrace - s.now
+	}
+	r.checkAt = min(cmp.Or(r.checkAt, math.MaxInt64), s.secondAfter(in))
+}
+
+// checkLimiter deletes a limiter if it is idle.
+func (s *Service) checkLimiter(r *record) {
+	r.advance(s.now)
+	r.checkAt = 0
+	s.scheduleCheck(r)
+	if r.used.Sign() == 0 && len(r.pollers) == 0 {
+		s.records = remove(s.records, r)
+	}
+}

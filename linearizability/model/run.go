@@ -1,0 +1,207 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// attempt is the latest attempt of a run ID.
+type attempt struct {
+	run     history.Run
+	nonce   string
+	started time.Duration
+}
+
+// ScheduledTime returns the time that a normalized run ID stands for, or the zero time for a name.
+func ScheduledTime(id string) time.Time {
+	if at, err := time.Parse(time.RFC3339, id); err == nil && at.UTC().Format(time.RFC3339Nano) == id {
+		return at
+	}
+	return time.Time{}
+}
+
+func scheduled(id string) bool { return !ScheduledTime(id).IsZero() }
+func later(a, b string) bool   { return ScheduledTime(a).After(ScheduledTime(b)) }
+
+func keyOfRun(path, id string) *record {
+	if scheduled(id) {
+		return &record{kind: history.RecordRun, path: path, id: "t" + strings.TrimSuffix(id, "Z")}
+	}
+	return &record{kind: history.RecordRun, path: path, id: "n" + id}
+}
+
+func (s *Service) run(path, id string) *record {
+	return first(s.records, func(r *record) bool { return r.path == path && r.run.ID == id })
+}
+
+func (s *Service) runningUnder(token uint64) *record {
+	return first(s.records, func(r *record) bool { return r.run.State == history.RunRunning && r.run.Token == token })
+}
+
+func invalidRun(c *history.Command) bool {
+	switch {
+	case !validPath(c.Path), c.ID == "", len(c.ID) > maxRunIDBytes:
+		return true
+	case c.Kind == history.CommandFinishRun:
+		return c.Outcome != history.RunSucceeded && c.Outcome != history.RunFailed
+	case c.ClearFloor:
+		return !scheduled(c.ID)
+	}
+	return c.Token == 0 || c.RetentionMs > uint64(tenYears.Milliseconds())
+}
+
+func (s *Service) startRun(c *history.Command) history.Result {
+	if r := cmp.Or(s.admit(c, history.Acquire, use{path: c.Path}), s.checkRunGrant(c)); r.Reason != 0 {
+		return r
+	}
+	r := s.run(c.Path, c.ID)
+	switch {
+	case r == nil:
+	case r.nonce == c.NonceHash && r.run.State == history.RunRunning:
+		return history.Result{Kind: history.ResultRunStarted, Run: r.run, Position: s.position()}
+	case r.nonce == c.NonceHash, r.run.Token == c.Token, !c.Rerun && (!c.Retry || r.run.State == history.RunSucceeded):
+		return s.alreadyRun(r)
+	}
+	if s.runningUnder(c.Token) != nil {
+		return s.reject(history.ReasonRunActive)
+	}
+	if r == nil {
+		r = keyOfRun(c.Path, c.ID)
+		r.principal = c.Principal
+		if rejection := s.makeSpaceFor(r, c.ID); rejection.Reason != 0 {
+			return rejection
+		}
+		s.addRecord(r)
+	}
+	r.checkAt = 0
+	r.attempt = attempt{nonce: c.NonceHash, started: s.now, run: history.Run{
+		Path: c.Path, ID: c.ID, State: history.RunRunning, Attempts: r.run.Attempts + 1, Token: c.Token,
+		Principal: c.Principal, Host: c.Host, StartTime: c.StartTime, RetentionMs: c.RetentionMs,
+	}}
+	return history.Result{Kind: history.ResultRunStarted, Run: r.run, Position: s.position()}
+}
+
+func (s *Service) checkRunGrant(c *history.Command) history.Result {
+	switch g := s.holder(c.Path, c.Token); {
+	case g == nil || g.session.over() || g.until != 0 && g.until <= s.now:
+		return s.reject(history.ReasonNotHolder)
+	case g.mode != history.Exclusive:
+		return s.reject(history.ReasonNotExclusive)
+	case g.principal() != c.Principal, g.session.lease != nil && g.session.lease.lost != 0:
+		return s.reject(history.ReasonNotHolder)
+	case g.revocation != 0:
+		return s.reject(history.ReasonRevoked)
+	}
+	return history.Result{}
+}
+
+func (s *Service) alreadyRun(r *record) history.Result {
+	rejection := s.reject(history.ReasonAlreadyRun)
+	rejection.Run = r.run
+	return rejection
+}
+
+// makeSpaceFor evicts the scheduled runs that a new run displaces, or rejects it.
+func (s *Service) makeSpaceFor(next *record, id string) history.Result {
+	if !scheduled(id) {
+		return s.overBudget(next)
+	}
+	b, floor := s.budgetOf(history.RecordRun), s.record(history.RecordFloor, next.path, "")
+	window := max(3, b.limit/100)
+	if len(b.used) > b.limit/2 {
+		window = max(2, b.limit/1000)
+	}
+	kept := those(b.used, func(r *record) bool { return r.path == next.path && scheduled(r.run.ID) })
+	evicted := kept[:min(max(len(kept)+1-window, 0), maxEvictions)]
+	if floor != nil && !later(id, floor.floor) || slices.ContainsFunc(evicted, func(r *record) bool { return later(r.run.ID, id) }) {
+		return s.reject(history.ReasonRunTooOld)
+	}
+	grows := len(evicted) == 0 || len(evicted) == 1 && floor == nil
+	if r := s.overBudget(next); grows && r.Reason != 0 {
+		return r
+	}
+	for _, r := range evicted {
+		s.forgetRun(r)
+	}
+	return history.Result{}
+}
+
+// forgetRun deletes a run. The floor keeps a scheduled one from starting again.
+func (s *Service) forgetRun(r *record) {
+	s.records = remove(s.records, r)
+	switch floor := s.record(history.RecordFloor, r.path, ""); {
+	case !scheduled(r.run.ID):
+	case floor == nil:
+		s.addRecord(&record{kind: history.RecordFloor, path: r.path, principal: r.principal, floor: r.run.ID})
+	case later(r.run.ID, floor.floor):
+		floor.floor = r.run.ID
+	}
+}
+
+func (s *Service) finishRun(c *history.Command) history.Result {
+	r := s.run(c.Path, c.ID)
+	if rejection := s.admit(c, history.Acquire, use{c.Path, r != nil && r.run.State == history.RunUnfinished}); rejection.Reason != 0 {
+		return rejection
+	}
+	switch {
+	case r == nil || r.nonce != c.NonceHash || r.run.Principal != c.Principal:
+		return s.reject(history.ReasonRunUnknown)
+	case r.run.State == history.RunRunning, r.run.State == history.RunUnfinished:
+		s.endRun(r, c.Outcome)
+	case r.run.State != c.Outcome:
+		return s.alreadyRun(r)
+	}
+	return history.Result{Kind: history.ResultRunFinished, Run: r.run, Position: s.position()}
+}
+
+func (s *Service) endRun(r *record, state history.RunState) {
+	if r.run.State == history.RunRunning {
+		r.run.DurationMs = uint64((s.now - r.started).Milliseconds())
+	}
+	r.run.State = state
+	if r.run.RetentionMs != 0 {
+		r.checkAt = s.secondAfter(time.Duration(r.run.RetentionMs) * time.Millisecond)
+	}
+}
+
+// interruptRuns marks the runs whose tokens no session holds anymore as unfinished.
+func (s *Service) interruptRuns() {
+	for _, r := range those(s.records, func(r *record) bool { return r.run.State == history.RunRunning }) {
+		if g := s.holder(r.path, r.run.Token); g == nil || g.session == s.nobody {
+			s.endRun(r, history.RunUnfinished)
+		}
+	}
+}
+
+func (s *Service) deleteRun(c *history.Command) history.Result {
+	if rejection := s.admit(c, history.Force, use{c.Path, true}); rejection.Reason != 0 {
+		return rejection
+	}
+	switch r, floor := s.run(c.Path, c.ID), s.record(history.RecordFloor, c.Path, ""); {
+	case c.ClearFloor && floor != nil && !later(floor.floor, c.ID):
+		s.records = remove(s.records, floor)
+	case c.ClearFloor, r == nil:
+	case r.run.Token != c.Token:
+		return s.reject(history.ReasonRunUnknown)
+	case r.run.State == history.RunRunning:
+		return s.reject(history.ReasonRunActive)
+	default:
+		s.records = remove(s.records, r)
+	}
+	return s.done()
+}
+
+// Runs returns a page of the runs at and below prefix that follow the given one; limit 0 means all.
+func (v FilteredView) Runs(prefix, afterPath, afterID string, limit uint32) (runs []history.Run, more bool) {
+	after := keyOfRun(afterPath, afterID)
+	for _, r := range v.service.records {
+		if r.kind == history.RecordRun && r.compare(after) > 0 && Below(r.path, prefix) && v.Reads(r.path) && v.service.table.serves(r.path) {
+			runs = append(runs, r.run)
+		}
+	}
+	return page(runs, limit)
+}
