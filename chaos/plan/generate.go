@@ -149,6 +149,7 @@ func (d *generator) mixed() {
 	d.plan.Settings.HangUp = random.Mix(d.seed^hash("hang-up"))%3 == 0
 	d.serving(random.New(d.seed, random.GenerateWorkload, 20))
 	d.addProfile(random.New(d.seed, random.GenerateWorkload, 30))
+	d.records(random.New(d.seed, random.GenerateWorkload, 40))
 	d.clocks(random.New(d.seed, random.GenerateClocks, 0))
 }
 

@@ -43,6 +43,7 @@ func (d *generator) federation() {
 		d.limits.Can &^= fault.CanJump
 	}
 	d.routedWorkload(random.New(d.seed, random.GenerateWorkload, 0))
+	d.records(random.New(d.seed, random.GenerateWorkload, 40))
 	d.clocks(random.New(d.seed, random.GenerateClocks, 0))
 	m.generate(random.New(d.seed, random.GenerateFaults, 0))
 }

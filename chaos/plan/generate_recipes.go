@@ -59,10 +59,11 @@ func (d *generator) recipes(r *rand.Rand, limits Limits) {
 func (d *generator) makeRoomForRecipes() {
 	const locks = 16
 	p := &d.plan
-	if !p.usesRecipes() {
-		return
-	}
 	s, usual := &p.Settings, DefaultSettings()
-	s.Sessions = min(s.Sessions+len(p.Clients()), usual.Sessions)
-	s.Locks = min(s.Locks+locks, usual.Locks)
+	if p.UsesDefaultSessions() {
+		s.Sessions = min(s.Sessions+len(p.Clients()), usual.Sessions)
+	}
+	if p.usesRecipes() {
+		s.Locks = min(s.Locks+locks, usual.Locks)
+	}
 }

@@ -184,7 +184,7 @@ func Actions[A Action](p Plan) (all []A) {
 
 // UsesDefaultSessions reports whether a step lets the client choose its session.
 func (p Plan) UsesDefaultSessions() bool {
-	if p.usesRecipes() {
+	if p.usesRecipes() || len(Actions[*Once](p)) > 0 {
 		return true
 	}
 	return slices.ContainsFunc(Actions[*Acquire](p), func(a *Acquire) bool { return a.Through == Client }) ||

@@ -220,6 +220,8 @@ var actions = []struct {
 	{"program", new(Program)},
 	{"http-session", new(HTTPSession)},
 	{"rush", new(Rush)},
+	{"take", new(Take)},
+	{"once", new(Once)},
 }
 
 // maxDuration bounds every duration within a step or fault.

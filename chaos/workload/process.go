@@ -42,7 +42,7 @@ type Deps struct {
 	Tours  func() bool
 	// HTTP connects to the HTTP API of a node, for "http/1.1" or "h2". Without it, leases use the client, and HTTP sessions do nothing.
 	HTTP func(ctx context.Context, node, protocol string) (net.Conn, error)
-	// Principal is the process's name for the nodes, and Now returns the true time. Only HTTP needs them.
+	// Principal is the process's name for the nodes, which only HTTP needs. Now returns the true time.
 	Principal string
 	Now       func() time.Duration
 	// Redis connects to the Redis port of a node. Without it, steps on keys do nothing.
@@ -91,7 +91,7 @@ type Backdating interface {
 var ErrMissing = errors.New("workload: incomplete configuration")
 
 func (d Deps) complete() bool {
-	return d.Open != nil && d.Network != nil && d.Address != nil &&
+	return d.Open != nil && d.Network != nil && d.Address != nil && d.Now != nil &&
 		d.Clocks.Mono != nil && d.Clocks.Boot != nil && d.Rand != nil && d.Record != nil &&
 		d.NextOp != nil && d.Board != nil && d.Act != nil && d.Orders != nil && d.Healed != nil && d.Crash != nil
 }

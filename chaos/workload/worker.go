@@ -170,6 +170,10 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		return w.rush(ctx, a)
 	case *plan.HTTPSession:
 		return w.httpSession(ctx, a)
+	case *plan.Take:
+		return w.takePermits(ctx, a)
+	case *plan.Once:
+		return w.runOnce(ctx, a)
 	case *plan.Idle:
 		return false
 	}

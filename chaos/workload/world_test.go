@@ -107,7 +107,7 @@ func (w *world) start(name string) *running {
 				})
 			},
 			Network: r.network, Address: w.cluster.Address, Clocks: r.clocks, Rand: rand.New(rand.NewPCG(seed, 2)),
-			Record: w.record, NextOp: func() uint64 { return w.ops.Add(1) },
+			Record: w.record, Now: w.now, NextOp: func() uint64 { return w.ops.Add(1) },
 			Board: &w.board, Act: w.guarded.act, Orders: r.orders, Healed: w.healed,
 			Crash: func() {
 				w.cluster.Net().Crash(r.host)

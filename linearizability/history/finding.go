@@ -20,6 +20,8 @@ const (
 	OracleAuditLog        = "audit-log"
 	OracleStableLeader    = "stable-leader"
 	OraclePathOwnership   = "path-ownership"
+	OracleRateLimit       = "rate-limit"
+	OracleRunOnce         = "run-once"
 )
 
 // Oracles returns the names of all oracles.
@@ -28,6 +30,7 @@ func Oracles() []string {
 		OracleLinearizability, OracleReferenceModel, OracleReplicaState, OracleProtocolRules, OracleExclusion,
 		OracleRetention, OracleFencing, OracleDeadlines, OracleLiveness, OracleWatches,
 		OraclePermissions, OracleSingleHistory, OracleAuditLog, OracleStableLeader, OraclePathOwnership,
+		OracleRateLimit, OracleRunOnce,
 	}
 }
 

@@ -67,6 +67,9 @@ func TestNewEpochKeepsAllPromises(t *testing.T) {
 		if slices.Contains([]string{oracle.Watch.Name, oracle.Live.Name, oracle.Held.Name, oracle.Permissions.Name, oracle.Steady.Name}, o.Name) {
 			continue // nobody watches, no phase ends, holders release their grants without a word, no list gives permissions, and no time is calm
 		}
+		if o.Name == oracle.Rate.Name || o.Name == oracle.Once.Name {
+			continue // the history has only locks
+		}
 		t.Run(o.Name, func(t *testing.T) {
 			v := o.Check(&r.log)
 			require.True(t, v.OK(), "%+v", v)

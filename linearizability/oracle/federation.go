@@ -25,6 +25,8 @@ func For(h history.Header, steps int) []Oracle {
 		forEachLog(One),
 		Owner,
 		forEachLog(Steady),
+		Rate,
+		Once,
 		Live,
 		forEachLog(States),
 	}

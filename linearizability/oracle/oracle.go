@@ -73,5 +73,5 @@ func All() []Oracle { return Within(0) }
 
 // Within returns the same oracles with a limit of steps for each search; 0 means DefaultSteps.
 func Within(steps int) []Oracle {
-	return []Oracle{Porcupine{steps}.Oracle(), Witness, Validity, Held, Fence, Time, Watch, Permissions, One, Steady, Live}
+	return []Oracle{Porcupine{steps}.Oracle(), Witness, Validity, Held, Fence, Time, Watch, Permissions, One, Steady, Rate, Once, Live}
 }

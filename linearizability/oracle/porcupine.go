@@ -150,10 +150,9 @@ func (o *object) stuck() (op porcupine.Operation, state any) {
 	return op, state
 }
 
-// objectsOf returns the locks and registers of a history, ordered by path.
-func objectsOf(log *history.Log) []object {
-	calls, byPath := map[uint64]*operation{}, map[string][]operation{}
-	var all []*operation
+// operationsOf returns the operations of a history in call order.
+func operationsOf(log *history.Log) (all []*operation) {
+	calls := map[uint64]*operation{}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Call:
@@ -165,6 +164,12 @@ func objectsOf(log *history.Log) []object {
 			}
 		}
 	}
+	return all
+}
+
+// objectsOf returns the locks and registers of a history, ordered by path.
+func objectsOf(log *history.Log) []object {
+	all, byPath := operationsOf(log), map[string][]operation{}
 	for _, op := range withoutCaches(log, withoutLeases(withoutKeys(all))) {
 		for i, c := range op.call.Parts() { // an acquire of several locks is an acquire of each
 			byPath[c.Path] = append(byPath[c.Path], operation{call: c, seq: op.seq, ended: op.ended, result: op.result.Part(i)})

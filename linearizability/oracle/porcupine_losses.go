@@ -15,6 +15,20 @@ type loss struct {
 	others owners
 }
 
+func (l loss) affects(path string) bool {
+	return len(l.others.ofSlot(namespaceOf(path), model.Slot(path))) == 0
+}
+
+// lossesBetween counts the losses that affect a path between two events.
+func lossesBetween(losses []loss, path string, from, to uint64) (n int) {
+	for _, l := range losses {
+		if from < l.seq && l.seq < to && l.affects(path) {
+			n++
+		}
+	}
+	return n
+}
+
 func lossesOf(log *history.Log) (all []loss) {
 	serving, moves := owners{}, copies{}
 	for _, l := range log.Lines {
@@ -57,7 +71,7 @@ func (all copies) follow(l history.Line) (givesLost bool) {
 func withLosses(register object, path string, losses []loss) object {
 	const actor = "the service"
 	for _, l := range losses {
-		if len(register.ops) > 0 && len(l.others.ofSlot(namespaceOf(path), model.Slot(path))) == 0 {
+		if len(register.ops) > 0 && l.affects(path) {
 			register.add(actor, l.seq, l.seq, registerOp{actor: actor, verb: loses})
 		}
 	}

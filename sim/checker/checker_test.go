@@ -357,13 +357,12 @@ func TestReportAsDocument(t *testing.T) {
 	assert.Equal(t, "safety", back.Outcome)
 	assert.Equal(t, len(log.Lines), back.Run.Events)
 	assert.Equal(t, 39, back.Run.Operations)
-	require.Len(t, back.Oracles, len(oracle.All())-2,
-		"liveness is not judged: the run was not followed to its end; permissions neither: nobody set permissions")
+	require.Len(t, back.Oracles, len(oracle.All())-4, "the run has no recovery phase, permissions, rate limits or jobs")
 	for _, o := range back.Oracles {
 		assert.Equal(t, o.Outcome == "safety", len(o.Findings) > 0, o.Oracle)
 		assert.NotEmpty(t, o.Claim)
 	}
-	assert.Len(t, back.NotChecked, 5)
+	assert.Len(t, back.NotChecked, 7)
 }
 
 // The documentation quotes the guarantee that each oracle checks.

@@ -53,6 +53,8 @@ var notCheckedReasons = map[string]string{
 	history.OracleLiveness:     "the run has no complete recovery phase",
 	history.OraclePermissions:  "no operator set an access control list",
 	history.OracleStableLeader: "no simulated cluster ran without faults for long enough",
+	history.OracleRateLimit:    "no rate limit request was allowed",
+	history.OracleRunOnce:      "no run-once job ran",
 }
 
 // Report returns the judgement in serializable form.

@@ -1,0 +1,118 @@
+package oracle_test
+
+import (
+	"testing"
+	"time"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+)
+
+// scenario is a history of one client, with the expected finding, or "".
+type scenario struct {
+	name, finding string
+	record        func(p *person)
+}
+
+func checkScenarios(t *testing.T, o oracle.Oracle, setUp func(p *person), scenarios []scenario) {
+	t.Helper()
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) {
+			p := newRun(t).join("c1")
+			setUp(p)
+			s.record(p)
+			if s.finding == "" {
+				p.keeps(o)
+			} else {
+				p.breaks(o, s.finding)
+			}
+		})
+	}
+}
+
+func (p *person) succeed(op uint64) { p.returned(op, history.Return{Outcome: history.OutcomeOK}) }
+func (p *person) fail(op uint64)    { p.returned(op, history.Return{Outcome: history.OutcomeRejected}) }
+
+// callLimiters begins a call for the whole burst of each key, which refills in two seconds.
+func (p *person) callLimiters(operation history.Operation, keys ...string) uint64 {
+	var limits []history.RateLimit
+	for _, key := range keys {
+		limits = append(limits, history.RateLimit{Path: "/r", Key: key, Rate: 1, Period: time.Second, Burst: 2, Cost: 2})
+	}
+	return p.call(history.Call{Operation: operation, Limits: history.ListOf(limits...)})
+}
+
+func TestRateCatches(t *testing.T) {
+	take := func(p *person) { p.succeed(p.callLimiters(history.OpTakePermits, "a")) }
+	reset := func(p *person) uint64 { return p.callLimiters(history.OpResetLimiter, "a") }
+	checkScenarios(t, oracle.Rate, take, []scenario{
+		{"refilled on a fast clock", "", func(p *person) { p.pass(1985 * time.Millisecond); take(p) }},
+		{"too early", "allows 4 permits", func(p *person) { p.pass(1970 * time.Millisecond); take(p) }},
+		{"idle time adds no burst", "allows 4 permits", func(p *person) { p.pass(time.Hour); take(p); take(p) }},
+		{"denied", "", func(p *person) { p.fail(p.callLimiters(history.OpTakePermits, "a")) }},
+		{"another key", "", func(p *person) { p.succeed(p.callLimiters(history.OpTakePermits, "b")) }},
+		{"second limit", `key "a"`, func(p *person) { p.succeed(p.callLimiters(history.OpTakePermits, "b", "a")) }},
+		{"reset", "", func(p *person) { p.succeed(reset(p)); take(p) }},
+		{"rejected reset", "allows 4 permits", func(p *person) { p.fail(reset(p)); take(p) }},
+		{"earlier reset", "allows 4 permits", func(p *person) { p.succeed(reset(p)); p.pass(time.Hour); take(p); take(p) }},
+		{"data loss", "", func(p *person) { p.record(history.Loss{}); take(p) }},
+		{"restore without loss", "allows 4 permits", func(p *person) { p.record(history.Epoch{}); take(p) }},
+		{"slow response", "", func(p *person) {
+			op := p.callLimiters(history.OpTakePermits, "a")
+			p.pass(4 * time.Second)
+			take(p)
+			p.succeed(op)
+		}},
+		{"retry with a new ID", "new request ID", func(p *person) {
+			p.ask(history.Command{RequestID: "1"})
+			p.ask(history.Command{RequestID: "2"})
+		}},
+	})
+}
+
+func (p *person) callRun(operation history.Operation, c history.Call) uint64 {
+	c.Operation, c.Path = operation, "/job"
+	return p.call(c)
+}
+
+// runJob records a call that runs its job, and returns the job's token.
+func (p *person) runJob(c history.Call, endJob, endCall func(op uint64)) uint64 {
+	op := p.callRun(history.OpRunOnce, c)
+	endJob(p.callRun(history.OpJob, history.Call{Token: op}))
+	endCall(op)
+	return op
+}
+
+func TestOnceCatches(t *testing.T) {
+	type call = history.Call
+	done, failed := call{Data: "done", TTL: time.Minute}, call{Data: "failed"}
+	scheduled := call{Data: "2027-01-01T00:00:00Z", TTL: time.Minute}
+	do := func(p *person, c call) uint64 { return p.runJob(c, p.succeed, p.succeed) }
+	setUp := func(p *person) { do(p, done); do(p, scheduled); p.runJob(failed, p.fail, p.fail) }
+	checkScenarios(t, oracle.Once, setUp, []scenario{
+		{"again", "runs twice", func(p *person) { do(p, done) }},
+		{"again after a failure", "runs twice", func(p *person) { do(p, failed) }},
+		{"retry", "", func(p *person) { do(p, call{Data: "failed", Retry: true}) }},
+		{"retry of a success", "runs twice", func(p *person) { do(p, call{Data: "done", Retry: true}) }},
+		{"rerun", "", func(p *person) { do(p, call{Data: "done", Rerun: true}) }},
+		{"retry of a crashed rerun", "", func(p *person) {
+			p.callRun(history.OpRunOnce, call{Data: "done", Rerun: true})
+			do(p, call{Data: "done", Retry: true})
+		}},
+		{"deleted", "", func(p *person) { p.succeed(p.callRun(history.OpDeleteRun, done)); do(p, done) }},
+		{"deleted earlier", "runs twice", func(p *person) { p.succeed(p.callRun(history.OpDeleteRun, done)); do(p, done); do(p, done) }},
+		{"rejected deletion", "runs twice", func(p *person) { p.fail(p.callRun(history.OpDeleteRun, done)); do(p, done) }},
+		{"expired", "", func(p *person) { p.pass(time.Minute); do(p, done) }},
+		{"expired scheduled time", "runs twice", func(p *person) { p.pass(time.Hour); do(p, scheduled) }},
+		{"data loss", "", func(p *person) { p.record(history.Loss{}); do(p, done) }},
+		{"restore without loss", "runs twice", func(p *person) { p.record(history.Epoch{}); do(p, done) }},
+		{"skip", "", func(p *person) { p.succeed(p.callRun(history.OpRunOnce, done)) }},
+		{"skip of a failure", "its job has not", func(p *person) { p.succeed(p.callRun(history.OpRunOnce, failed)) }},
+		{"interrupted job succeeds", "its job has not", func(p *person) { p.runJob(call{Data: "a"}, p.fail, p.succeed) }},
+		{"overlap", "runs a and b of /job overlap", func(p *person) {
+			token := do(p, call{Data: "a"})
+			do(p, call{Data: "b"})
+			p.record(history.Valid{Path: "/job", Token: token, Held: true})
+		}},
+	})
+}
