@@ -3,40 +3,25 @@ package schedule
 import (
 	"errors"
 	"fmt"
-	"slices"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	gocron "github.com/netresearch/go-cron"
 )
 
-// maxExpression is the length limit in bytes. It is enough to list every value of every field.
-const maxExpression = 512
+var (
+	parser = gocron.MustNewParser(gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow |
+		gocron.Descriptor | gocron.LenientSteps | gocron.StrictDays)
 
-var shorthands = map[string]string{
-	"@hourly":   "0 * * * *",
-	"@daily":    "0 0 * * *",
-	"@midnight": "0 0 * * *",
-	"@weekly":   "0 0 * * 0",
-	"@monthly":  "0 0 1 * *",
-	"@yearly":   "0 0 1 1 *",
-	"@annually": "0 0 1 1 *",
-}
-
-// A field describes one column of a cron expression.
-type field struct {
-	name               string
-	low, high, maxStep int
-	// names are alternatives to the numbers, starting at low.
-	names []string
-}
-
-var fields = [...]field{
-	{name: "minute", high: 59, maxStep: 60},
-	{name: "hour", high: 23, maxStep: 24},
-	{name: "day of month", low: 1, high: 31, maxStep: 31},
-	{name: "month", low: 1, high: 12, maxStep: 12, names: strings.Fields("JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC")},
-	{name: "weekday", high: 7, maxStep: 7, names: strings.Fields("SUN MON TUE WED THU FRI SAT")},
-}
+	// portableItem matches N, *, N-M, */step and N-M/step, after nameNumbers has replaced the names.
+	portableItem = regexp.MustCompile(`^(?:\d+|(?:\*|(\d+)-(\d+))(?:/(\d+))?)$`)
+	nameNumbers  = strings.NewReplacer(strings.Fields(`SUN 0 MON 1 TUE 2 WED 3 THU 4 FRI 5 SAT 6
+		JAN 1 FEB 2 MAR 3 APR 4 MAY 5 JUN 6 JUL 7 AUG 8 SEP 9 OCT 10 NOV 11 DEC 12`)...)
+	// maxSteps has the largest step of each field.
+	maxSteps = [...]int{60, 24, 31, 12, 7}
+)
 
 // A set has one bit for each value that a field matches.
 type set uint64
@@ -53,99 +38,51 @@ func (c cron) matchesDate(date time.Time) bool {
 	return c.months.has(int(month)) && c.days.has(dayOfMonth) && c.weekdays.has(int(date.Weekday()))
 }
 
-// parseCron accepts only the syntax on which common schedulers agree. If the caller's scheduler
-// fired at other times than we compute, two of its runs could share an ID, and one would be skipped.
 func parseCron(expression string) (cron, error) {
-	if len(expression) > maxExpression {
-		return cron{}, fmt.Errorf("longer than %d bytes", maxExpression)
-	}
 	expression = strings.TrimSpace(expression)
-	if expanded, ok := shorthands[expression]; ok {
-		expression = expanded
+	if err := checkDialect(expression); err != nil {
+		return cron{}, err
 	}
-	columns := strings.Fields(expression)
+	parsed, err := parser.Parse(expression)
+	if s, ok := parsed.(*gocron.SpecSchedule); ok {
+		return cron{minutes: set(s.Minute), hours: set(s.Hour) & allHours, days: set(s.Dom), months: set(s.Month), weekdays: set(s.Dow)}, nil
+	}
+	if err == nil || strings.HasPrefix(expression, "@") {
+		err = errors.New("use @hourly, @daily, @weekly, @monthly, @yearly, or five fields such as '*/5 * * * *'")
+	}
+	return cron{}, err
+}
+
+// checkDialect rejects syntax on which common schedulers disagree. If the caller's scheduler fired
+// at other times than we compute, two of its runs could share an ID, and one would be skipped.
+func checkDialect(expression string) error {
+	fields := strings.Fields(expression)
 	switch {
-	case strings.Contains(expression, "TZ="):
-		return cron{}, errors.New("pass the time zone separately")
 	case strings.HasPrefix(expression, "@"):
-		return cron{}, errors.New("use @hourly, @daily, @weekly, @monthly, @yearly, or five fields such as '*/5 * * * *'")
-	case len(columns) != len(fields):
-		return cron{}, fmt.Errorf("want 5 fields (minute, hour, day of month, month, weekday) such as '0 2 * * *', got %d", len(columns))
+		return nil
+	case strings.Contains(expression, "TZ="):
+		return errors.New("pass the time zone separately")
+	case len(fields) != len(maxSteps):
+		return fmt.Errorf("want 5 fields (minute, hour, day of month, month, weekday) such as '0 2 * * *', got %d", len(fields))
+	case fields[2] != "*" && fields[4] != "*":
+		return errors.New("schedulers disagree on how to combine a day of month with a weekday: set one of them to *")
 	}
-	var sets [len(fields)]set
-	for i, f := range fields {
-		for item := range strings.SplitSeq(columns[i], ",") {
-			values, err := f.parseItem(item)
-			if err != nil {
-				return cron{}, fmt.Errorf("%s: %w", f.name, err)
+	for i, field := range fields {
+		for item := range strings.SplitSeq(field, ",") {
+			switch match := portableItem.FindStringSubmatch(nameNumbers.Replace(strings.ToUpper(item))); {
+			case match == nil:
+				return fmt.Errorf("%q is not supported: use forms such as *, 5, MON, 1-5, */15 or 5-59/15", item)
+			case number(match[1]) > number(match[2]):
+				return fmt.Errorf("schedulers disagree on ranges that wrap around, such as %q: use a comma-separated list", item)
+			case number(match[3]) > maxSteps[i]:
+				return fmt.Errorf("the step in %q must be from 1 to %d", item, maxSteps[i])
 			}
-			sets[i] |= values
 		}
 	}
-	if columns[2] != "*" && columns[4] != "*" {
-		return cron{}, errors.New("schedulers disagree on how to combine a day of month with a weekday: set one of them to *")
-	}
-	c := cron{minutes: sets[0], hours: sets[1], days: sets[2], months: sets[3], weekdays: sets[4]}
-	if c.weekdays.has(7) {
-		c.weekdays |= 1 << time.Sunday
-	}
-	return c, nil
+	return nil
 }
 
-// parseItem parses one element of a list: *, N, N-M, */step or N-M/step.
-func (f field) parseItem(item string) (set, error) {
-	span, stepText, hasStep := strings.Cut(item, "/")
-	first, last, err := f.parseRange(span)
-	if err != nil {
-		return 0, err
-	}
-	step := 1
-	if hasStep {
-		n, err := strconv.ParseUint(stepText, 10, 8)
-		step = int(n)
-		if err != nil || step < 1 || step > f.maxStep {
-			return 0, fmt.Errorf("the step in %q must be from 1 to %d", item, f.maxStep)
-		}
-		if span != "*" && !strings.Contains(span, "-") {
-			return 0, fmt.Errorf("schedulers disagree on %q: write a range, such as %d-%d/%d", item, first, f.high, step)
-		}
-	}
-	var values set
-	for value := first; value <= last; value += step {
-		values |= 1 << value
-	}
-	return values, nil
-}
-
-func (f field) parseRange(span string) (first, last int, err error) {
-	if span == "*" {
-		return f.low, f.high, nil
-	}
-	from, to, isRange := strings.Cut(span, "-")
-	first, err = f.parseValue(from)
-	if err != nil || !isRange {
-		return first, first, err
-	}
-	last, err = f.parseValue(to)
-	if err == nil && last < first {
-		err = fmt.Errorf("schedulers disagree on ranges that wrap around, such as %q: use a comma-separated list", span)
-	}
-	return first, last, err
-}
-
-func (f field) parseValue(text string) (int, error) {
-	if i := slices.Index(f.names, strings.ToUpper(text)); i >= 0 {
-		return f.low + i, nil
-	}
-	if n, err := strconv.ParseUint(text, 10, 8); err == nil && f.low <= int(n) && int(n) <= f.high {
-		return int(n), nil
-	}
-	want := fmt.Sprintf("a number from %d to %d", f.low, f.high)
-	if f.names != nil {
-		want += " or a name such as " + f.names[1]
-	}
-	if strings.ContainsAny(text, "?LW#H") {
-		want += " (the extensions ?, L, W, # and H are not supported)"
-	}
-	return 0, fmt.Errorf("%q is not %s", text, want)
+func number(digits string) int {
+	n, _ := strconv.Atoi(digits) // 0 if empty, and the largest int on overflow
+	return n
 }

@@ -3,6 +3,7 @@ package schedule
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 )
 
@@ -13,8 +14,6 @@ const (
 	maxStartBehind = day
 	// maxEarly is the largest tolerance for a job that starts before its scheduled time.
 	maxEarly = time.Minute
-	// searchDays covers the longest gap of any schedule: February 29 skips the year 2100.
-	searchDays = 8 * 366
 )
 
 // Run identifies one run of a job.
@@ -46,12 +45,9 @@ func Resolve(expression, zone string, start, now time.Time) (Run, error) {
 	if err := checkStart(start, now); err != nil {
 		return Run{}, err
 	}
-	latest, next, found := c.around(start, location)
-	if found && next.Sub(start) <= min(next.Sub(latest)/10, maxEarly) {
-		latest, next, found = c.around(next, location)
-	}
-	if !found {
-		return Run{}, fmt.Errorf("schedule %.100q never fires: check its day and month", expression)
+	latest, next := c.around(start, location)
+	if next.Sub(start) <= min(next.Sub(latest)/10, maxEarly) {
+		latest, next = c.around(next, location)
 	}
 	run := runAt(latest)
 	run.Next = next
@@ -74,14 +70,16 @@ func checkStart(start, now time.Time) error {
 		start.UTC().Format(time.RFC3339), problem, now.UTC().Format(time.RFC3339))
 }
 
-// around returns the last scheduled time at or before t, and the first one after t.
-func (c cron) around(t time.Time, zone *time.Location) (latest, next time.Time, found bool) {
-	consider := func(at time.Time) {
-		switch {
-		case at.After(t) && (next.IsZero() || at.Before(next)):
-			next = at
-		case !at.After(t) && at.After(latest):
-			latest = at
+// around returns the last scheduled time at or before t, and the first one after t. It has to be
+// fast, because a StartRun with a schedule is charged as one ordinary request.
+func (c cron) around(t time.Time, zone *time.Location) (time.Time, time.Time) {
+	var latest, next int64 = math.MinInt64, math.MaxInt64
+	target := t.Unix()
+	consider := func(at int64) {
+		if at > target {
+			next = min(next, at)
+		} else {
+			latest = max(latest, at)
 		}
 	}
 	year, month, dayOfMonth := t.In(zone).Date()
@@ -90,32 +88,34 @@ func (c cron) around(t time.Time, zone *time.Location) (latest, next time.Time, 
 	for _, date := range []time.Time{today.Add(-day), today, today.Add(day)} {
 		c.eachTime(date, zone, consider)
 	}
-	for days := 2; days <= searchDays && latest.IsZero(); days++ {
-		c.eachTime(today.AddDate(0, 0, -days), zone, consider)
+	// These loops end within 8 years, because parseCron rejects dates that never occur.
+	for date := today.Add(-2 * day); latest == math.MinInt64; date = date.Add(-day) {
+		c.eachTime(date, zone, consider)
 	}
-	for days := 2; days <= searchDays && next.IsZero(); days++ {
-		c.eachTime(today.AddDate(0, 0, days), zone, consider)
+	for date := today.Add(2 * day); next == math.MaxInt64; date = date.Add(day) {
+		c.eachTime(date, zone, consider)
 	}
-	return latest, next, !latest.IsZero() && !next.IsZero()
+	return time.Unix(latest, 0).UTC(), time.Unix(next, 0).UTC()
 }
 
-// eachTime visits the scheduled times of a local date, which is given as midnight UTC.
+// eachTime visits the scheduled Unix times of a local date, which is given as midnight UTC.
 //
 // A skipped local time fires at the transition, and a repeated one only at its first occurrence.
 // Schedules for all 24 hours follow real time instead, so that they never pause for an hour.
-func (c cron) eachTime(date time.Time, zone *time.Location, visit func(time.Time)) {
+func (c cron) eachTime(date time.Time, zone *time.Location, visit func(int64)) {
 	if !c.matchesDate(date) {
 		return
 	}
-	change := transitionNear(date, zone)
+	midnight := date.Unix()
+	change := transitionNear(midnight, zone)
 	realTime := c.hours == allHours
 	for minute := range 24 * 60 {
 		if !c.hours.has(minute/60) || !c.minutes.has(minute%60) {
 			continue
 		}
-		local := date.Add(time.Duration(minute) * time.Minute)
-		before, after := local.Add(-change.before), local.Add(-change.after)
-		occursBefore, occursAfter := before.Before(change.at), !after.Before(change.at)
+		local := midnight + int64(minute)*60
+		before, after := local-change.before, local-change.after
+		occursBefore, occursAfter := before < change.at, after >= change.at
 		switch {
 		case occursBefore && occursAfter && realTime:
 			visit(before)

@@ -20,6 +20,7 @@ func TestResolve(t *testing.T) {
 		{"a tenth early", "* * * * *", "", "2027-01-05 01:59:54", "2027-01-05 02:00", "2027-01-05 02:01"},
 		{"over a tenth early", "* * * * *", "", "2027-01-05 01:59:53", "2027-01-05 01:59", "2027-01-05 02:00"},
 		{"Sunday as 7", "0 0 * * 7", "", "2027-01-05 00:00:00", "2027-01-03 00:00", "2027-01-10 00:00"},
+		{"a step that misses 7", "0 */24 * * 2-7/2", "", "2027-01-03 12:00:00", "2027-01-02 00:00", "2027-01-05 00:00"},
 		{"names and steps", "5-50/20 9 * jan,Feb MON-FRI", "", "2027-01-02 00:00:00", "2027-01-01 09:45", "2027-01-04 09:05"},
 		{"longest gap", "0 0 29 2 *", "", "2096-02-29 00:00:00", "2096-02-29 00:00", "2104-02-29 00:00"},
 		{"end of a leap year", "@daily", berlin, "2040-12-31 12:00:00", "2040-12-30 23:00", "2040-12-31 23:00"},
@@ -65,7 +66,7 @@ func TestResolveAgreesWithANaiveScheduler(t *testing.T) {
 				return c.matchesDate(local) && c.hours.has(local.Hour()) && c.minutes.has(local.Minute())
 			}
 			handled := localTime(newYear)
-			_, next, _ := c.around(newYear, zone)
+			_, next := c.around(newYear, zone)
 			for at := newYear.Add(step); at.Year() == newYear.Year(); at = at.Add(step) {
 				due := false
 				for handled.Before(localTime(at)) {
@@ -88,27 +89,31 @@ func TestResolveAgreesWithANaiveScheduler(t *testing.T) {
 
 func TestInvalidSchedules(t *testing.T) {
 	for expression, want := range map[string]string{
-		"":                       "want 5 fields",
-		"0 0 2 * * *":            "got 6",
-		"60 * * * *":             "from 0 to 59",
-		"+1 * * * *":             "from 0 to 59",
-		", * * * *":              "from 0 to 59",
-		"0 0 0 * *":              "from 1 to 31",
-		"0 0 13 * FRI":           "set one of them to *",
-		"0 0 */2 * 1":            "set one of them to *",
-		"0 0 ? * MON":            "not supported",
-		"0 0 L * *":              "not supported",
-		"0 0 15W * *":            "not supported",
-		"0 0 * * 1#2":            "not supported",
-		"H * * * *":              "not supported",
-		"5/15 * * * *":           "5-59/15",
-		"0 22-2 * * *":           "wrap around",
-		"*/90 * * * *":           "from 1 to 60",
-		"*/0 * * * *":            "from 1 to 60",
-		"@every 1h":              "five fields",
-		"CRON_TZ=UTC 0 2 * * *":  "separately",
-		"0 0 30 2 *":             "never fires",
-		strings.Repeat("1", 513): "longer than",
+		"":                      "want 5 fields",
+		"0 0 2 * * *":           "got 6",
+		"60 * * * *":            "above maximum (59)",
+		"+1 * * * *":            "not supported",
+		", * * * *":             "not supported",
+		"0 0 0 * *":             "below minimum (1)",
+		"0 0 13 * FRI":          "set one of them to *",
+		"0 0 */2 * 1":           "set one of them to *",
+		"0 0 ? * *":             "not supported",
+		"0 0 L * *":             "not supported",
+		"0 0 15W * *":           "not supported",
+		"0 0 * * 1#2":           "not supported",
+		"H * * * *":             "not supported",
+		"5/15 * * * *":          "5-59/15",
+		"0 22-2 * * *":          "wrap around",
+		"*/90 * * * *":          "from 1 to 60",
+		"*/0 * * * *":           "positive",
+		"@every 1h":             "five fields",
+		"CRON_TZ=UTC 0 2 * * *": "separately",
+		"0 0 30 2 *":            "never occurs",
+		"0 0 31 4,6 *":          "never occurs",
+		"0 0 * * sat-sun":       "wrap around",
+		"*-5 * * * *":           "not supported",
+		"@manual":               "five fields",
+		"@reboot":               "five fields",
 	} {
 		_, err := Resolve(expression, "Europe/Berlin", newYear, newYear)
 		assert.ErrorContains(t, err, want, expression)

@@ -22,9 +22,15 @@ var zones = sync.OnceValues(func() (*zip.Reader, error) {
 	return zip.NewReader(strings.NewReader(zonesZip), int64(len(zonesZip)))
 })
 
+// loadedZones maps names to locations. It has only names from the database, which limits its size.
+var loadedZones sync.Map
+
 func loadZone(name string) (*time.Location, error) {
 	if name == "" || name == "UTC" {
 		return time.UTC, nil
+	}
+	if zone, ok := loadedZones.Load(name); ok {
+		return zone.(*time.Location), nil
 	}
 	archive, err := zones()
 	if err != nil {
@@ -32,29 +38,30 @@ func loadZone(name string) (*time.Location, error) {
 	}
 	if data, err := fs.ReadFile(archive, name); err == nil {
 		if zone, err := time.LoadLocationFromTZData(name, data); err == nil {
+			loadedZones.Store(name, zone)
 			return zone, nil
 		}
 	}
 	return nil, fmt.Errorf("unknown time zone %.64q: use UTC or an IANA name such as Europe/Berlin", name)
 }
 
-// A transition is a change of a zone's UTC offset.
-type transition struct {
-	at            time.Time
-	before, after time.Duration
-}
+// A transition is a change of a zone's UTC offset. It has a Unix time and two offsets in seconds.
+type transition struct{ at, before, after int64 }
 
 // transitionNear returns the transition within a day of a date. If there is none, both offsets are
 // equal. No zone has two transitions that close together.
-func transitionNear(date time.Time, zone *time.Location) transition {
+func transitionNear(midnight int64, zone *time.Location) transition {
 	const window = int(3 * day / time.Second)
-	instant := func(second int) time.Time { return date.Add(time.Duration(second)*time.Second - day) }
-	offset := func(second int) time.Duration {
-		_, seconds := instant(second).In(zone).Zone()
-		return time.Duration(seconds) * time.Second
+	start := midnight - int64(day/time.Second)
+	offset := func(second int) int64 {
+		_, seconds := time.Unix(start+int64(second), 0).In(zone).Zone()
+		return int64(seconds)
 	}
 	before, after := offset(0), offset(window)
+	if before == after {
+		return transition{before: before, after: after}
+	}
 	// Time.ZoneBounds is no substitute: it also reports the turn of a year as a transition.
 	first := sort.Search(window, func(second int) bool { return offset(second) == after })
-	return transition{at: instant(first), before: before, after: after}
+	return transition{at: start + int64(first), before: before, after: after}
 }
