@@ -94,5 +94,10 @@ func (e *Engine) NextDue() (LogTime, bool) {
 			due, found = at, true
 		}
 	}
+	if !found && len(e.running) > 0 {
+		// A pending deadline makes the leader tick. Otherwise a leader change would drop the time
+		// since the last entry from the run's duration.
+		return MaxLogTime, true
+	}
 	return due, found
 }
