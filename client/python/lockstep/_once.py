@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import math
 import os
+import traceback
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -130,12 +131,14 @@ class Attempt:
 
     @contextmanager
     def _running(self, grant: Grant) -> Iterator[None]:
-        """Surrounds the job and reports its outcome. A cancellation or Ctrl-C leaves the run unfinished."""
+        """Surrounds the job and reports its outcome. A cancellation or a signal leaves the run unfinished."""
         grant.check()  # if the start was slow, the next holder may already be running
         before = _run_id.set(self._query["id"])
         try:
             yield
         except (Exception, SystemExit) as error:
+            if isinstance(error, SystemExit) and _from_signal_handler(error):
+                raise
             if isinstance(error, SystemExit) and error.code in (0, None):
                 self._report(grant, _SUCCEEDED)
             else:
@@ -171,6 +174,17 @@ class Attempt:
         except LockLost:
             if not self._succeeded:
                 raise
+
+
+def _from_signal_handler(error: BaseException) -> bool:
+    """SIGTERM handlers often call sys.exit(0). A handler is recognized by its argument, the frame that it interrupted."""
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    for caller, frame in zip(frames, frames[1:]):
+        names, varargs, _, values = inspect.getargvalues(frame)
+        rest = values.get(varargs or "")
+        if any(argument is caller for argument in (*map(values.get, names), *(rest if isinstance(rest, tuple) else ()))):
+            return True
+    return False
 
 
 def _check_job(job: object) -> None:

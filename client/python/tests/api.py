@@ -99,6 +99,15 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         run = client.get_run(self.path, "a")
         assert run and run.host and abs(datetime.now(timezone.utc) - run.start).total_seconds() < 600
 
+    def test_once_with_a_signal_handler_that_exits(self) -> None:
+        for parameters in "number, frame", "*_":
+            self.program(f"""
+import signal
+signal.signal(signal.SIGTERM, lambda {parameters}: sys.exit(0))
+lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.SIGTERM))
+""")
+            self.assertRaisesRegex(lockstep.RunRejected, "never finished", client.once, self.path, parameters, id)
+
     def test_once_under_a_lost_lock(self) -> None:
         def stop_early(_: lockstep.Grant) -> None:
             command("release", outer.path, "--force", "--now")
