@@ -64,7 +64,45 @@ type Outcome struct {
 }
 
 // LookPath finds an executable as a shell does. It returns a NotFoundError or ErrNotExecutable if it fails.
+// It also checks a script's interpreter, so that a host without it does not use up a run ID.
 func LookPath(name string) (string, error) {
+	path, err := findExecutable(name)
+	if err != nil {
+		return "", err
+	}
+	words := shebang(path)
+	if len(words) == 0 {
+		return path, nil
+	}
+	if _, err := os.Stat(words[0]); errors.Is(err, os.ErrNotExist) {
+		return "", fmt.Errorf("%w: %s needs an interpreter that does not exist: %q", ErrNotExecutable, path, words[0])
+	}
+	if len(words) == 2 && words[0] == "/usr/bin/env" && words[1][0] != '-' && os.Getenv("PATH") != "" {
+		if _, err := findExecutable(words[1]); err != nil {
+			return "", fmt.Errorf("%s needs the interpreter %q: %w", path, words[1], err)
+		}
+	}
+	return path, nil
+}
+
+// shebang returns the words of a script's #! line, or nil if it cannot read one. As in the kernel, a
+// carriage return is part of a word.
+func shebang(path string) []string {
+	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	var head [256]byte
+	n, _ := file.ReadAt(head[:], 0)
+	line, _, complete := strings.Cut(string(head[:n]), "\n")
+	if !complete || !strings.HasPrefix(line, "#!") {
+		return nil
+	}
+	return strings.FieldsFunc(line[2:], func(r rune) bool { return r == ' ' || r == '\t' })
+}
+
+func findExecutable(name string) (string, error) {
 	path, err := exec.LookPath(name)
 	if _, set := os.LookupEnv("PATH"); err != nil && !set && name != "" && !strings.Contains(name, "/") {
 		for _, dir := range defaultPath {
@@ -144,7 +182,7 @@ func startError(path string, err error) error {
 	case !errors.As(err, &start):
 		return err
 	case errors.Is(err, syscall.ENOENT): // LookPath has found the file
-		return fmt.Errorf("%w: %s needs an interpreter that does not exist: see its first line", ErrNotExecutable, path)
+		return fmt.Errorf("%w: %s needs a loader or interpreter that does not exist", ErrNotExecutable, path)
 	case errors.Is(err, syscall.ETXTBSY), errors.Is(err, os.ErrPermission):
 		return fmt.Errorf("%w: %w", ErrNotExecutable, err)
 	default:
