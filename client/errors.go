@@ -167,7 +167,7 @@ const (
 	// ReasonRunActive: a running run cannot be deleted, and its job cannot start another run.
 	ReasonRunActive Reason = "a run is in progress"
 	// ReasonRunUnknown: the run was deleted or started again.
-	ReasonRunUnknown Reason = "the attempt has no record"
+	ReasonRunUnknown Reason = "unknown run"
 	// ReasonWrongCluster: the endpoint belongs to another cluster than the configured one.
 	ReasonWrongCluster Reason = "the endpoint belongs to another cluster"
 	// ReasonVersion: the client and the node have no protocol version in common.

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -45,7 +46,7 @@ func TestOnceRejects(t *testing.T) {
 		"--once=1,--shared":                     "must be exclusive",
 		"--once=1,--permits=1/2":                "must be exclusive",
 		"--once=1,--reentrant":                  "lock of its own",
-		"--once-per=0 0 30 2 *,--time-zone=UTC": "never fires",
+		"--once-per=0 0 30 2 *,--time-zone=UTC": "never occurs",
 		"--once-per=0 2 * * *,--time-zone=Mars": "unknown time zone",
 	} {
 		exits(t, c, 64, message, slices.Concat([]string{"lock", "/job"}, strings.Split(flags, ","), []string{"--", "true"})...)
@@ -54,6 +55,11 @@ func TestOnceRejects(t *testing.T) {
 		"env", "TZ=Europe/London", harness.Binary(t, "lockstep"), "lock", "/job", "--once-per", "@daily", "--", "true")
 
 	exits(t, c, 127, "not found", "lock", "/job", "--once", "1", "--", "no-such-program")
+	for interpreter, code := range map[string]int{"/no/such/shell": 126, "/bin/sh\r": 126, "/usr/bin/env no-such-shell": 127} {
+		script := filepath.Join(t.TempDir(), "script")
+		harness.WriteExecutable(t, script, "#!"+interpreter+"\n")
+		exits(t, c, code, "interpreter", "lock", "/job", "--once", "1", "--", script)
+	}
 	exits(t, c, 1, "^$", "lock", "/job", "--once", "1", "--", "false")
 	exits(t, c, 65, "has failed", "lock", "/job", "--once", "1", "--skip", "--", "true")
 	exits(t, c, 0, "^1$", "lock", "/job", "shared:/a", "--once", "1", "--retry", "--", "printenv", "LOCKSTEP_RUN_ID")
@@ -77,6 +83,20 @@ func TestOncePerWaitsUntilTheNextScheduledTime(t *testing.T) {
 	assert.Less(t, time.Until(next), time.Second)
 }
 
+func TestOncePerReportsAnOutageThatOutlastsItsRun(t *testing.T) {
+	testenv.Slow(t, "waits for the next minute")
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c.Nodes[0].Kill(t)
+	p := c.CLI(t, "lock", "/job", "--once-per", "* * * * *", "--time-zone", "UTC", "--timeout", "2s", "--", "true")
+	harness.Eventually(t, "a report", func() bool { return strings.Contains(p.Output(), "again until") })
+	const earlyTolerance = 6 * time.Second
+	time.Sleep(time.Until(time.Now().Add(earlyTolerance).Truncate(time.Minute).Add(time.Minute)))
+	c.Nodes[0].Start(t)
+	assert.Equal(t, 69, p.Wait(t), p.Output())
+	exits(t, c, 0, "No runs", "runs")
+}
+
 func TestRunHistory(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
@@ -95,14 +115,14 @@ func TestRunHistory(t *testing.T) {
 	exits(t, c, 0, "^again$", "lock", "/job", "--once", id, "--", "echo", "again")
 }
 
-func TestOnceFailsARunThatExitsCleanlyOnASignal(t *testing.T) {
+func TestOnceLeavesARunUnfinishedAfterASignal(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	p := c.CLI(t, "lock", "/job", "--once", "1", "--", "sh", "-c", "trap 'exit 0' TERM; echo working; while :; do sleep 0.1; done")
 	p.Line(t, "working")
 	p.Signal(t, syscall.SIGTERM)
 	assert.Equal(t, 128+int(syscall.SIGTERM), p.Wait(t), p.Output())
-	exits(t, c, 65, "has failed", "lock", "/job", "--once", "1", "--", "true")
+	exits(t, c, 65, "never finished", "lock", "/job", "--once", "1", "--", "true")
 }
 
 func TestOnceAndJoinOutliveTheirHosts(t *testing.T) {
@@ -119,9 +139,8 @@ func TestOnceAndJoinOutliveTheirHosts(t *testing.T) {
 			hosts[name] = append(hosts[name], p)
 		}
 	}
-	// The guard kills the command of a frozen lockstep, and wakes it. It may then still record the failure.
-	for name, report := range map[string]string{"killed": "never finished", "frozen": "never finished|failed", "ended": "failed"} {
-		exits(t, c, 65, report, "lock", "/"+name, "--once", "1", "--", "true")
+	for name := range hosts {
+		exits(t, c, 65, "never finished", "lock", "/"+name, "--once", "1", "--", "true")
 		exits(t, c, 0, "again", "lock", "/"+name, "--once", "1", "--retry", "--", "echo", "again")
 		exits(t, c, 0, "successor", "join", "/workers", name, "--as", "successor", "--", harness.Binary(t, "lockstep"), "get", "/workers/"+name)
 	}

@@ -50,7 +50,8 @@ func optionsOf(opts []Option) options {
 // whether this call ran the job.
 //
 // The run succeeds if job returns nil while the lock is still held. An error or a panic fails it.
-// If the lock is lost first, the run stays unfinished.
+// The run stays unfinished if its lock or an enclosing one is lost first, or if job returns an error
+// after ctx has ended. A job that stops early because of ctx must return an error.
 //
 // Errors:
 //   - [ErrUnfinished], [ErrFailed], [ErrTooOld]: the job's history prevents the run.
@@ -102,12 +103,14 @@ func do(ctx context.Context, c *client.Client, path string, status Status, job J
 func (a *Attempt) run(ctx context.Context, job Job) (err error) {
 	returned := false
 	defer func() {
-		if lost := context.Cause(a.grant.Context()); lost != nil {
-			err = cmp.Or(err, lost)
-			return
+		cause := context.Cause(ctx)
+		lost := context.Cause(a.grant.Context())
+		if errors.Is(cause, client.ErrLost) || errors.Is(cause, client.ReasonJeopardy) {
+			lost = cause // possibly an enclosing lock
 		}
-		if cause := context.Cause(ctx); errors.Is(cause, client.ErrLost) || errors.Is(cause, client.ReasonJeopardy) {
-			err = cmp.Or(err, cause) // an enclosing lock interrupted the job
+		if lost != nil || cause != nil && err != nil {
+			err = cmp.Or(err, lost)
+			return // interrupted, so the run stays unfinished
 		}
 		if unrecorded := a.Finish(context.WithoutCancel(ctx), returned && err == nil); unrecorded != nil {
 			err = errors.Join(err, unrecorded)

@@ -153,7 +153,7 @@ func TestErrorsAndPanicsFailTheRun(t *testing.T) {
 
 func TestAnInterruptedJobDoesNotSucceed(t *testing.T) {
 	inCluster(t, func(t *testing.T, f fixture) {
-		for revoked, want := range map[string]error{report: once.ErrUnfinished, "/outer": once.ErrFailed} {
+		for _, revoked := range []string{report, "/outer"} {
 			err := f.c.Do(t.Context(), "/outer", func(ctx context.Context, outer *client.Grant) error {
 				_, err := once.Do(ctx, f.c, report, revoked, func(ctx context.Context, g *client.Grant) error {
 					if revoked == outer.Path() {
@@ -167,8 +167,31 @@ func TestAnInterruptedJobDoesNotSucceed(t *testing.T) {
 				return err
 			})
 			assert.ErrorIs(t, err, client.ErrLost)
-			f.rejects(want, revoked)
+			f.rejects(once.ErrUnfinished, revoked)
 		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		_, err := once.Do(ctx, f.c, report, "canceled", func(ctx context.Context, _ *client.Grant) error {
+			cancel()
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		assert.ErrorIs(t, err, context.Canceled)
+		f.rejects(once.ErrUnfinished, "canceled")
+	})
+}
+
+func TestDurationSurvivesALeaderChange(t *testing.T) {
+	inCluster(t, func(t *testing.T, f fixture) {
+		_, err := once.Do(t.Context(), f.c, report, "1", func(context.Context, *client.Grant) error {
+			f.Sleep(time.Minute)
+			f.Crash(f.Leader())
+			return nil
+		})
+		require.NoError(t, err)
+		status, err := once.Get(t.Context(), f.c, report, "1")
+		require.NoError(t, err)
+		assert.Greater(t, status.Run.Duration, 58*time.Second)
 	})
 }
 

@@ -23,7 +23,7 @@ func runsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 --once" and "--once-per" record them, as do the client libraries.
 
 Each row shows the latest attempt of a run ID. STATE is running, succeeded, failed or unfinished.
-An unfinished run lost its lock before it reported an outcome, for example in a crash.
+An unfinished run was interrupted, for example by a crash, a signal or the loss of its lock.
 
 --limit keeps the most recent runs.` + cli.StaleHelp,
 		Example: `  lockstep runs /cron/report

@@ -115,7 +115,7 @@ func (j *job) run(
 	})
 	j.ended.Store(true)
 	j.failed = started && (outcome.Lost || outcome.Code != 0)
-	if err := j.finishRun(ctx, started && !j.failed, outcome.Interrupt); err != nil {
+	if err := j.finishRun(ctx, started && !j.failed, outcome); err != nil {
 		return err
 	}
 	if outcome.Lost {

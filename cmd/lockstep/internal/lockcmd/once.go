@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -13,6 +12,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/once"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/lockedjob"
 	"lockstep/internal/prose"
 )
 
@@ -177,9 +177,9 @@ func (r *onceRun) lookUp(ctx context.Context, out cli.Output, c *client.Client, 
 		return false, nil
 	case r.untilNext && time.Now().After(r.deadline): // or all runs missed in an outage would start now
 		return false, &cli.Error{
-			Text: fmt.Sprintf("not starting run %s: the next scheduled time has passed", r.id),
-			Code: cli.ExitNotAcquired,
-			Hint: "to run it anyway: --once " + r.id,
+			Text: fmt.Sprintf("not starting run %s: the cluster was unavailable until after the next scheduled time", r.id),
+			Code: cli.ExitUnavailable,
+			Hint: "to run it anyway, replace --once-per and --time-zone with --once " + r.id,
 		}
 	}
 	return true, nil
@@ -211,17 +211,20 @@ func (j *job) beginRun(ctx context.Context) (due bool, err error) {
 	return r.attempt != nil, err
 }
 
-// finishRun records the outcome of the job's run, if it has one. A command that exits with 0 after a
-// stop signal may have left work undone. Its run fails, and finishRun returns the signal as an error.
-func (j *job) finishRun(ctx context.Context, succeeded bool, interrupt syscall.Signal) (interrupted error) {
+// finishRun records the outcome of the job's run, if it has one. An interrupted command may have
+// left work undone, so its run stays unfinished. If it exited with 0 after a stop signal, finishRun
+// returns the signal as an error.
+func (j *job) finishRun(ctx context.Context, succeeded bool, outcome lockedjob.Outcome) error {
 	r := j.flags.once
-	if r == nil {
+	switch {
+	case r == nil:
 		return nil
-	}
-	if succeeded && interrupt != 0 {
-		succeeded, interrupted = false, cli.SignalError{Signal: interrupt}
+	case succeeded && outcome.Interrupt != 0:
 		j.failed = true
-		j.out.Notef("run %s was interrupted by a signal, and counts as failed", r.id)
+		j.out.Notef("run %s was interrupted by a signal, and counts as unfinished", r.id)
+		return cli.SignalError{Signal: outcome.Interrupt}
+	case outcome.Lost || outcome.Interrupt != 0:
+		return nil
 	}
 	ctx = context.WithoutCancel(ctx)
 	if !succeeded { // an unfinished run has the same effect as a failed one, so this is not worth a long wait
@@ -232,5 +235,5 @@ func (j *job) finishRun(ctx context.Context, succeeded bool, interrupt syscall.S
 	if err := r.attempt.Finish(ctx, succeeded); err != nil {
 		j.out.Notef("the run may count as unfinished: %s", cli.Message(err))
 	}
-	return interrupted
+	return nil
 }
