@@ -23,7 +23,8 @@ type rateWaiter struct {
 	cost      uint64
 	// arrival orders the waiters of all limiters. A request keeps it when it changes queues.
 	arrival uint64
-	// pollAt is when the caller was told to poll again.
+	// pollAt is when the caller's next poll is due. It excludes any backoff, during which new
+	// requests could otherwise pass the queue.
 	pollAt LogTime
 }
 
@@ -100,9 +101,11 @@ func (e *Engine) joinRateQueue(u *user, d *demand, w rateWaiter, turn time.Durat
 		e.exceeded(u.permissions, limitRateWaiters, e.limits.RateWaiters(), e.rateWaiters+1, u.rateWaiters+1) != nil {
 		return min(max(turn, overflowPoll), latest)
 	}
+	var backoff time.Duration
 	if d.ahead+d.Cost > d.Burst {
 		// Time alone cannot admit the request. Behind a crashed head, it would poll at the full rate.
-		turn = max(turn, min(e.time.Sub(r.waiters[0].pollAt), maxStallBackoff))
+		// Backing off makes this waiter late in turn, so only a fraction of the delay is passed on.
+		backoff = min(e.time.Sub(r.waiters[0].pollAt)/4, maxStallBackoff, latest)
 	}
 	if w.arrival == 0 {
 		e.lastArrival++
@@ -115,5 +118,5 @@ func (e *Engine) joinRateQueue(u *user, d *demand, w rateWaiter, turn time.Durat
 	i, _ := slices.BinarySearchFunc(r.waiters, w, func(a, b rateWaiter) int { return cmp.Compare(a.arrival, b.arrival) })
 	r.waiters = slices.Insert(r.waiters, i, w)
 	e.countRateWaiter(&w, 1)
-	return poll
+	return max(poll, backoff)
 }

@@ -175,13 +175,14 @@ func (s *Service) denyOrQueue(c *history.Command, demands []demand, arrival uint
 	if wait == -1 {
 		wait = math.MaxInt64
 	}
+	var backoff time.Duration
 	switch {
 	case turn > wait:
 		return history.Result{RetryAfter: turn}
 	case len(d.pollers) >= maxPollers, arrival == newcomer && s.tooManyPollers(c.Principal):
 		return history.Result{Queued: true, RetryAfter: min(max(turn, time.Second), wait, maxPoll)}
 	case d.reserved(arrival) > int64(d.Burst-d.Cost): // back off behind a head that is late
-		turn = max(turn, min(s.now-d.pollers[0].pollAt, maxPollBackoff))
+		backoff = min((s.now-d.pollers[0].pollAt)/4, maxPollBackoff, wait)
 	}
 	if arrival == newcomer {
 		s.lastArrival++
@@ -190,7 +191,7 @@ func (s *Service) denyOrQueue(c *history.Command, demands []demand, arrival uint
 	poll := min(turn, wait, maxPoll)
 	d.pollers = append(d.pollers, &poller{c.RequestHash, c.Principal, int64(d.Cost), arrival, s.now + poll})
 	slices.SortFunc(d.pollers, func(a, b *poller) int { return cmp.Compare(a.arrival, b.arrival) })
-	return history.Result{Queued: true, RetryAfter: poll}
+	return history.Result{Queued: true, RetryAfter: max(poll, backoff)}
 }
 
 // rateDecision completes a response.
