@@ -307,7 +307,10 @@ func TestStaleRoutingTableHealsWithoutLocks(t *testing.T) {
 		}
 		for request, c := range clients {
 			require.Regexp(s, "^(ok|error Unavailable)", inDoubt[request].Next(), request)
-			harness.Eventually(s.T, request, func() bool { return strings.HasPrefix(c.Start("%s", request).Next(), "ok") })
+			for tries := 1; !strings.HasPrefix(c.Start("%s", request).Next(), "ok"); tries++ {
+				require.Less(s, tries, 8, request)
+				time.Sleep(2 * time.Second)
+			}
 		}
 	})
 }

@@ -201,14 +201,17 @@ func TestCanceledRateLimitWaitIsWithdrawn(t *testing.T) {
 	run(t, func(s *scenario) {
 		c := s.open("")
 		c.Do("wait /a %s", hourly)
-		harness.Eventually(s.T, "a withdrawal before the place can expire", func() bool {
+		for range 3 { // a slow attempt cannot tell a withdrawal from an expiry, which takes 8 s
 			began, waiter := time.Now(), c.Start("wait /a %s", hourly)
 			c.awaitHourlyWaiters("/a", 1)
 			waiter.Send("cancel")
 			waiter.Expect("error Canceled")
 			c.awaitHourlyWaiters("/a", 0)
-			return time.Since(began) < 7*time.Second
-		})
+			if time.Since(began) < 7*time.Second {
+				return
+			}
+		}
+		s.Fatal("the canceled waiter kept its place")
 	})
 }
 
