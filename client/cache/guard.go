@@ -29,24 +29,12 @@ type Guarded[T any] struct {
 	end     context.CancelCauseFunc
 	running sync.WaitGroup
 
-	// loading has an element during an uncached load. next is the one that has not started yet.
-	loading chan struct{}
-	next    atomic.Pointer[sharedLoad[T]]
+	uncached sharedLoads[T]
 
 	mu sync.Mutex
 	// term is nil while the guard neither has nor wants a lease.
 	term *term[T]
 }
-
-// sharedLoad is the result of an uncached load, for all calls that began before it.
-// Guarded.loading protects its fields until done is closed.
-type sharedLoad[T any] struct {
-	done chan struct{}
-	data T
-	err  error
-}
-
-func newSharedLoad[T any]() *sharedLoad[T] { return &sharedLoad[T]{done: make(chan struct{})} }
 
 // term is one try for a lease, and the data that was loaded under it.
 type term[T any] struct {
@@ -55,8 +43,7 @@ type term[T any] struct {
 	decided chan struct{}
 	lease   *client.Lease
 	err     error
-	// loading has an element while a caller loads the data.
-	loading chan struct{}
+	loads   sharedLoads[T]
 	data    atomic.Pointer[T]
 }
 
@@ -78,8 +65,7 @@ type term[T any] struct {
 func Guard[T any](
 	c *client.Client, path string, lease Lease, load func(ctx context.Context, grant *client.GrantInfo) (T, error),
 ) *Guarded[T] {
-	g := &Guarded[T]{client: c, path: path, ttl: time.Duration(lease), load: load, loading: make(chan struct{}, 1)}
-	g.next.Store(newSharedLoad[T]())
+	g := &Guarded[T]{client: c, path: path, ttl: time.Duration(lease), load: load}
 	g.life, g.end = context.WithCancelCause(context.Background())
 	switch {
 	case g.ttl <= 0:
@@ -99,66 +85,40 @@ func Guard[T any](
 //   - [client.ErrInvalid], [client.ErrNotPermitted]: this client can never get the lease.
 //   - [client.ErrUnavailable]: ctx has ended, or the guard is closed.
 func (g *Guarded[T]) Get(ctx context.Context) (data T, err error) {
-	next := g.next.Load()
 	t, err := g.heldTerm(ctx)
 	switch {
 	case err != nil:
 		return data, err
 	case t == nil:
-		return g.loadUncached(ctx, next)
+		return g.loadUncached(ctx)
 	}
 	// The lease was held at an instant of this call. Its data was read either before that, and had not changed, or during this call.
 	if kept := t.data.Load(); kept != nil {
 		return *kept, nil
 	}
-	return g.fill(ctx, t, next)
+	return t.loads.do(ctx, g.path, func() (T, error) { return g.fill(ctx, t) })
 }
 
-// fill loads the data of a term, unless another caller does so first.
-func (g *Guarded[T]) fill(ctx context.Context, t *term[T], next *sharedLoad[T]) (data T, err error) {
-	select {
-	case t.loading <- struct{}{}:
-		defer func() { <-t.loading }()
-	case <-ctx.Done():
-		return data, unanswered(ctx, opRead, g.path)
-	}
+// fill loads the data of a term, unless another caller has done so.
+func (g *Guarded[T]) fill(ctx context.Context, t *term[T]) (data T, err error) {
 	if kept := t.data.Load(); kept != nil {
 		return *kept, nil
 	}
 	if !t.lease.Held() {
-		return g.loadUncached(ctx, next)
+		return g.loadUncached(ctx)
 	}
 	data, err = g.load(ctx, &t.lease.Grants()[0])
 	switch {
 	case err == nil:
 		t.data.Store(&data)
 	case !t.lease.Held(): // a writer may have come in between, so that the fence has rejected this grant
-		return g.loadUncached(ctx, next)
+		return g.loadUncached(ctx)
 	}
 	return data, err
 }
 
-// loadUncached returns the result of l. The first caller whose turn comes runs it. If that caller
-// is canceled or panics, the next one takes over.
-func (g *Guarded[T]) loadUncached(ctx context.Context, l *sharedLoad[T]) (data T, err error) {
-	select {
-	case g.loading <- struct{}{}:
-		defer func() { <-g.loading }()
-	case <-l.done:
-	case <-ctx.Done():
-		return data, unanswered(ctx, opRead, g.path)
-	}
-	select {
-	case <-l.done:
-		return l.data, l.err
-	default:
-	}
-	g.next.CompareAndSwap(l, newSharedLoad[T]())
-	l.data, l.err = g.load(ctx, nil)
-	if l.err == nil || ctx.Err() == nil {
-		close(l.done)
-	}
-	return l.data, l.err
+func (g *Guarded[T]) loadUncached(ctx context.Context) (T, error) {
+	return g.uncached.do(ctx, g.path, func() (T, error) { return g.load(ctx, nil) })
 }
 
 // Close drops the data and releases the lease, for which it waits about a second at most. It always returns nil.
@@ -205,7 +165,7 @@ func (g *Guarded[T]) currentTerm() (*term[T], error) {
 		return nil, context.Cause(g.life)
 	}
 	if g.term == nil {
-		t := &term[T]{began: backend.Of(g.client).Clock().Now(), decided: make(chan struct{}), loading: make(chan struct{}, 1)}
+		t := &term[T]{began: backend.Of(g.client).Clock().Now(), decided: make(chan struct{})}
 		g.term = t
 		g.running.Go(func() { g.run(t) })
 	}

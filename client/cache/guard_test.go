@@ -123,15 +123,71 @@ func TestGuardSharesTheNextLoadDuringAWrite(t *testing.T) {
 			clock.Sleep(2 * time.Second)
 		}
 		read(1, 1)
-		// This caller runs the second load, and times out during it. The others must not get its error.
-		impatient, cancel := context.WithTimeout(t.Context(), 15*time.Second)
-		defer cancel()
-		readers.Go(func() { assert.ErrorIs(t, errOf(g.Get(impatient)), context.DeadlineExceeded) })
-		clock.Sleep(2 * time.Second)
 		read(100, 3)
+		// This caller runs the second load, and is canceled during it. The others must not get its error.
+		impatient, cancel := context.WithCancel(t.Context())
+		readers.Go(func() { assert.ErrorIs(t, errOf(g.Get(impatient)), context.Canceled) })
+		clock.Sleep(10 * time.Second)
+		cancel()
 		readers.Wait()
 		read(1, 4)
 		readers.Wait()
+	})
+}
+
+func TestGuardRecoversFromAStalledLoad(t *testing.T) {
+	for name, locked := range map[string]string{"during a write": "/row", "with a lease": "/other"} {
+		t.Run(name, func(t *testing.T) {
+			inBed(t, func(t *testing.T, b *bed) {
+				require.NoError(t, errOf(b.writer.Acquire(t.Context(), locked)))
+				var loads, failures atomic.Int64
+				g := cache.Guard(b.reader, "/row", cache.Lease(time.Minute), func(ctx context.Context, _ *client.GrantInfo) (int, error) {
+					if loads.Add(1) == 1 {
+						<-ctx.Done()
+					}
+					select {
+					case <-clock.After(150 * time.Millisecond):
+					case <-ctx.Done():
+					}
+					return 0, ctx.Err()
+				})
+				defer g.Close()
+				var readers sync.WaitGroup
+				for range 100 {
+					readers.Go(func() {
+						ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+						defer cancel()
+						if errOf(g.Get(ctx)) != nil {
+							failures.Add(1)
+						}
+					})
+					clock.Sleep(100 * time.Millisecond)
+				}
+				readers.Wait()
+				require.Less(t, failures.Load(), int64(5))
+			})
+		})
+	}
+}
+
+func TestGuardSharesAFailedLoad(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		var loads atomic.Int64
+		g := cache.Guard(b.reader, "/row", cache.Lease(time.Hour), func(context.Context, *client.GrantInfo) (int, error) {
+			if loads.Add(1) == 1 {
+				panic(errBroken)
+			}
+			clock.Sleep(time.Second)
+			return 0, errBroken
+		})
+		defer g.Close()
+		require.Panics(t, func() { _, _ = g.Get(t.Context()) })
+		var readers sync.WaitGroup
+		for range 100 {
+			readers.Go(func() { assert.ErrorIs(t, errOf(g.Get(t.Context())), errBroken) })
+		}
+		readers.Wait()
+		require.EqualValues(t, 3, loads.Load(), "the panic, the first reader, and all other readers")
 	})
 }
 
