@@ -150,6 +150,17 @@ func (q *query) unanswered(gone error) *Error {
 	return e
 }
 
+// restartTimeout gives an overdue call a new deadline, for a new caller that waits for it.
+func (c *call) restartTimeout() {
+	l := c.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if timeout := l.cluster.cfg.RequestTimeout; c.late && timeout > 0 {
+		c.deadline = l.cluster.mono().Now().Add(timeout)
+	}
+	c.late = false
+}
+
 // isLate reports whether the call's deadline has passed, or no node accepts this client. It returns true only once.
 func (j *callState) isLate(now time.Time, rejected error) bool {
 	if j.late || rejected == nil && (j.deadline.IsZero() || now.Before(j.deadline)) {

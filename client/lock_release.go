@@ -59,6 +59,8 @@ func (g *Grant) beginRelease() chan error {
 	case r.reported:
 		done <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: errReleased}
 		return done
+	default:
+		r.restartTimeout()
 	}
 	if r.decided {
 		r.reported = true
