@@ -229,17 +229,27 @@ func (m *Membership) passGate(ctx context.Context, change func() error, deadline
 		if ctx.Err() != nil || !errors.Is(waitErr, client.ErrTimeout) && !errors.Is(waitErr, client.ReasonDeadlock) {
 			return waitErr
 		}
-		err := m.underGate(ctx, change, client.WithWait(0))
-		held, ok := errors.AsType[*client.Error](err)
-		switch {
-		case !ok || !errors.Is(err, client.ErrHeld):
-			return err
-		case held.Holder == nil || held.Holder.Path != m.gate():
-			return &client.Error{Op: "join", Path: m.path, Err: client.ErrHeld, Cause: errGroupWanted}
-		case !deadline.IsZero() && clock.Until(deadline) <= 0, !m.client.Backoff(ctx, tries):
+		if !m.gateInUse(ctx) {
+			err := m.underGate(ctx, change, client.WithWait(0))
+			held, ok := errors.AsType[*client.Error](err)
+			if !ok || !errors.Is(err, client.ErrHeld) {
+				return err
+			}
+			if (held.Holder == nil || held.Holder.Path != m.gate()) && !m.gateInUse(ctx) {
+				return &client.Error{Op: "join", Path: m.path, Err: client.ErrHeld, Cause: errGroupWanted}
+			}
+		}
+		if !deadline.IsZero() && clock.Until(deadline) <= 0 || !m.client.Backoff(ctx, tries) {
 			return waitErr
 		}
 	}
+}
+
+// gateInUse reports whether a freeze is running, or may be waiting for another member to pass the
+// gate. It also returns true while the cluster is unavailable.
+func (m *Membership) gateInUse(ctx context.Context) bool {
+	gate, _, err := m.client.GetLock(ctx, m.gate())
+	return client.Retryable(err) || len(gate.Holders) > 0 || len(gate.LockDelays) > 0
 }
 
 // underGate makes a change while the group is not frozen, and fails at once during a move. The gate

@@ -3,12 +3,10 @@ package members
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
 	"lockstep/client"
-	"lockstep/client/internal/backend"
 )
 
 // Withdraw removes the member from all views but keeps its name, so that the process can finish its
@@ -38,7 +36,8 @@ func (m *Membership) withdraw() error {
 }
 
 // Leave ends the membership and releases the name. It first waits until the group is not frozen,
-// unless the member has withdrawn or is disconnected.
+// unless the member has withdrawn or is disconnected. If a move, a full limit or a request for the
+// whole group keeps it from the gate, a freeze that starts at that moment sees it go like a crash.
 //
 // If ctx or the request timeout ends first, Leave returns [client.ErrOutcomeUnknown] and continues
 // in the background.
@@ -51,21 +50,15 @@ func (m *Membership) leave() error {
 	grant := m.finalGrant()
 	release := sync.OnceValue(func() error {
 		m.end(&client.Error{Op: "leave", Path: m.path, Err: client.ErrLost, Reason: client.ReasonReleased})
-		// A rejoin may have started this release long ago, in which case it would not time out again.
-		ctx, cancel := context.WithCancel(context.Background())
-		defer cancel()
-		if api := backend.Of(m.client); api.RequestTimeout() > 0 {
-			defer api.Clock().AfterFunc(api.RequestTimeout(), cancel).Stop()
-		}
-		return grant.Release(ctx)
+		return grant.Release(context.Background())
 	})
 	defer context.AfterFunc(grant.Context(), m.skipGate)()
 	for tries := 0; m.gated.Err() == nil && grant.Held(); tries++ {
 		err := m.passGate(m.gated, release, time.Time{} /* no deadline */)
 		blocked := client.Retryable(err)
-		if errors.Is(err, client.ReasonMoving) {
-			// The move is waiting for this member, and rejects the gate. It rejects new freezes, too.
-			blocked = m.isFrozen(m.gated)
+		if errors.Is(err, client.ReasonMoving) || errors.Is(err, client.ReasonLimit) {
+			// Both can last until this member has left, so it checks the gate without acquiring it.
+			blocked = m.gateInUse(m.gated)
 		}
 		if !blocked || !m.client.Backoff(m.gated, tries) {
 			break
@@ -75,13 +68,6 @@ func (m *Membership) leave() error {
 		return err
 	}
 	return nil
-}
-
-// isFrozen reports whether a freeze is running. If in doubt, it returns true.
-func (m *Membership) isFrozen(ctx context.Context) bool {
-	gate, _, err := m.client.GetLock(ctx, m.gate())
-	exclusive := func(g client.GrantInfo) bool { return g.Mode == client.ModeExclusive }
-	return err != nil || slices.ContainsFunc(gate.Holders, exclusive)
 }
 
 // finalGrant waits for a canceled rejoin to return. The caller has called stopAdvertising.

@@ -2,6 +2,7 @@ package members_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,7 +12,6 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
-	"lockstep/client/internal/backend"
 	"lockstep/client/members"
 	"lockstep/nodes/nodestest"
 )
@@ -101,7 +101,8 @@ func TestMemberSurvives(t *testing.T) {
 		})
 	}
 	withMember(t, "revocation by a canceled move", func(t *testing.T, f *fixture) {
-		_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token(), admin.RevokeReason(backend.MoveRevokeReason+"b"))
+		reason := admin.RevokeReason("the lock is moving to cluster b") // movers of other versions send this text
+		_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token(), reason)
 		require.NoError(t, err)
 		f.expect("a=old", nil)
 	})
@@ -139,6 +140,45 @@ func TestMemberStops(t *testing.T) {
 	withMember(t, "left in an outage", func(t *testing.T, f *fixture) {
 		f.disconnect(time.Minute)
 		require.ErrorIs(t, f.me.Leave(t.Context()), client.ErrOutcomeUnknown)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for range 2 {
+			require.ErrorIs(t, f.me.Grant().Release(ctx), client.ErrOutcomeUnknown)
+		}
+		require.NoError(t, ctx.Err(), "a repeated release ignored the request timeout")
+		f.expect("", client.ReasonReleased)
+	})
+}
+
+func TestGate(t *testing.T) {
+	withMember(t, "freeze behind a stalled member", func(t *testing.T, f *fixture) {
+		stalled, err := f.other.Acquire(t.Context(), group+"/.gate", client.WithMode(client.ModeShared))
+		require.NoError(t, err)
+		results := make(chan error, 3)
+		go func() {
+			results <- members.Freeze(t.Context(), f.other, group, func(context.Context, *client.Grant, []members.Member) error { return nil })
+		}()
+		f.Sleep(time.Second)
+		go func() { results <- f.me.Leave(t.Context()) }()
+		go func() {
+			_, err := members.Join(t.Context(), f.own, group, "b", []byte("x"))
+			results <- err
+		}()
+		f.Sleep(time.Minute)
+		require.Zero(t, len(results), "a join or leave did not wait")
+		require.NoError(t, stalled.Release(t.Context()))
+		require.NoError(t, errors.Join(<-results, <-results, <-results))
+		f.expect("b=x", client.ReasonReleased)
+	})
+	withMember(t, "leave at a full quota", func(t *testing.T, f *fixture) {
+		freeze, err := f.other.Acquire(t.Context(), group+"/.gate")
+		require.NoError(t, err)
+		operator, _ := f.ConnectAs(t, "operator")
+		acl := admin.ACL{Quotas: []admin.Quota{{Principal: "*", Locks: 1}}}
+		require.NoError(t, admin.New(operator).SetACL(t.Context(), acl, 0 /* version */, false /* allowLockout */))
+		go func() { _ = f.me.Leave(t.Context()) }()
+		f.expect("a=old", nil)
+		require.NoError(t, freeze.Release(t.Context()))
 		f.expect("", client.ReasonReleased)
 	})
 }
