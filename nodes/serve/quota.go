@@ -27,6 +27,8 @@ type quotaBucket struct {
 	limit ratelimit.Limit
 	// charged is the recent rate at which tokens were removed.
 	charged rate
+	// fullUntil is how long the quota is reported as used up, after a rejection.
+	fullUntil time.Time
 }
 
 const (
@@ -44,6 +46,10 @@ const (
 	// Bindings and heartbeats have buckets of their own, under the principal's name with these prefixes.
 	bindingsPrefix, heartbeatsPrefix = "\x00", "\x01"
 )
+
+// reportRejectionFor is how long a rejection shows in the capacity report. Bursts are rejected even
+// if the average rate is far below the quota.
+const reportRejectionFor = 30 * time.Second
 
 // pruneBucketsAt is the number of buckets at which idle ones are dropped.
 const pruneBucketsAt = 1024
@@ -63,6 +69,9 @@ func (m *quotaLimiter) take(principal string, quota uint32, weight int, minToken
 	left := b.Tokens(b.limit, now) // a new quota applies only from now on
 	b.limit = limit
 	if left < minTokens {
+		if weight > 0 {
+			b.fullUntil = now.Add(reportRejectionFor)
+		}
 		return limit.TimeFor(minTokens - left)
 	}
 	b.Take(limit, float64(weight), now)
@@ -76,7 +85,11 @@ func (m *quotaLimiter) measure(r capacity.Report, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, b := range m.buckets {
-		if perSecond := int64(math.Round(b.charged.now(now))); perSecond > 0 {
+		perSecond := int64(math.Round(b.charged.now(now)))
+		if now.Before(b.fullUntil) {
+			perSecond = max(perSecond, int64(b.limit.PerSecond))
+		}
+		if perSecond > 0 {
 			principal := strings.TrimLeft(name, bindingsPrefix+heartbeatsPrefix)
 			r.Observe(capacity.RequestQuota, capacity.Principal(principal, perSecond), int64(b.limit.PerSecond))
 		}
