@@ -119,7 +119,7 @@ var generalExits = []exitRule{
 	{client.ReasonNotHeld, ExitLost, ""},
 	{client.ErrTimeout, ExitNotAcquired, "wait longer with --wait, or see the queue: lockstep waiters"},
 	{client.ReasonMoving, ExitUnavailable, "see which ranges are moving or have no owner: lockstep routes"},
-	{client.ReasonLimit, ExitNotAcquired, "try again later; docs/reference.md lists the limits"},
+	{client.ReasonLimit, ExitNotAcquired, "see the usage of each limit: lockstep status --capacity"},
 	{client.ErrLost, ExitLost, ""},
 	{client.ReasonVersion, ExitUnavailable, "compare `lockstep version` with `lockstepd version` on each node; " +
 		"docs/run.md says how to upgrade"},
