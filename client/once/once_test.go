@@ -229,7 +229,7 @@ func TestAScheduledRunKeepsItsIDWhileItWaits(t *testing.T) {
 		require.NoError(t, err)
 		f.Clocks().Mono.AfterFunc(70*time.Second, func() { assert.NoError(t, overrun.Release(t.Context())) })
 		minute := f.Clocks().Wall().UTC().Truncate(time.Minute)
-		schedule := once.Schedule{Cron: "* * * * *"}
+		schedule := once.Schedule{Cron: "* * * * *", TimeZone: "UTC"}
 		ran, err := once.DoScheduled(t.Context(), f.c, report, schedule, func(ctx context.Context, _ *client.Grant) error {
 			assert.Equal(t, minute.Format(time.RFC3339), once.RunID(ctx))
 			return nil

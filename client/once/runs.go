@@ -77,7 +77,7 @@ func (r Run) err() error {
 type Schedule struct {
 	// Cron has five fields, such as "0 2 * * *", or is a name such as "@daily".
 	Cron string
-	// TimeZone is the scheduler's IANA time zone, such as "Europe/Berlin". The default is UTC.
+	// TimeZone is the scheduler's IANA time zone, such as "Europe/Berlin" or "UTC". It is required.
 	TimeZone string
 	// Start is when the scheduler started the job. The default is now. Set it if you retry a call,
 	// so that the retry gets the same run ID.

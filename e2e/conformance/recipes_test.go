@@ -117,8 +117,10 @@ func TestScheduledJob(t *testing.T) {
 		c.Hold("once /job run=%s retry retention=0.001", id).Release()
 		harness.Eventually(s.T, "the end of the retention", func() bool { return c.Do("runs /job") == "" })
 		c.Start("once /job run=%s", id).Expect("error RunRejected run_too_old")
-		c.Hold("once /job cron=@hourly").Release()
-		for _, invalid := range []string{"cron=@never", "cron=@daily time_zone=Mars", "cron=@daily start=2001-01-01T00:00:00+00:00"} {
+		c.Hold("once /job cron=@hourly time_zone=UTC").Release()
+		for _, invalid := range []string{
+			"cron=@never time_zone=UTC", "cron=@daily time_zone=Mars", "cron=@daily time_zone=UTC start=2001-01-01T00:00:00+00:00",
+		} {
 			c.Start("once /job %s", invalid).Expect("error Rejected invalid")
 		}
 	})

@@ -48,10 +48,11 @@ func TestInvalidRunSelectors(t *testing.T) {
 			`"id":""`,
 			`"id":"v1","schedule":"@daily"`,
 			`"id":"2000-01-01T00:00:00"`,
-			`"schedule":"@daily"`,
-			`"schedule":"@daily","startTime":"2000-01-04T00:00:00Z"`,
+			`"schedule":"@daily","timeZone":"UTC"`,
+			`"schedule":"@daily","startTime":"2000-01-01T00:00:00Z"`,
+			`"schedule":"@daily","startTime":"2000-01-04T00:00:00Z","timeZone":"UTC"`,
 			`"schedule":"@daily","startTime":"2000-01-01T00:00:00Z","timeZone":"Mars/Olympus"`,
-			`"schedule":"0 0 30 2 *","startTime":"2000-01-01T00:00:00Z"`,
+			`"schedule":"0 0 30 2 *","timeZone":"UTC","startTime":"2000-01-01T00:00:00Z"`,
 		} {
 			b.user("a", "n1").want("400 invalid", "Run/GetRun", `{"path":"/job",%s}`, fields)
 			b.user("a", "n1").want("400 invalid", "Run/StartRun", `{"path":"/job","token":1,%s}`, fields)

@@ -26,12 +26,17 @@ var (
 // A set has one bit for each value that a field matches.
 type set uint64
 
-const allHours set = 1<<24 - 1
+const allMinutes, allHours set = 1<<60 - 1, 1<<24 - 1
 
 func (s set) has(value int) bool { return s&(1<<value) != 0 }
+func (s set) hasSeveral() bool   { return s&(s-1) != 0 }
 
 // cron is a parsed expression.
-type cron struct{ minutes, hours, days, months, weekdays set }
+type cron struct {
+	minutes, hours, days, months, weekdays set
+	// periodic schedules continue through a repeated hour, like wildcard jobs in Vixie cron.
+	periodic bool
+}
 
 func (c cron) matchesDate(date time.Time) bool {
 	_, month, dayOfMonth := date.Date()
@@ -45,7 +50,10 @@ func parseCron(expression string) (cron, error) {
 	}
 	parsed, err := parser.Parse(expression)
 	if s, ok := parsed.(*gocron.SpecSchedule); ok {
-		return cron{minutes: set(s.Minute), hours: set(s.Hour) & allHours, days: set(s.Dom), months: set(s.Month), weekdays: set(s.Dow)}, nil
+		c := cron{minutes: set(s.Minute) & allMinutes, hours: set(s.Hour) & allHours, days: set(s.Dom), months: set(s.Month), weekdays: set(s.Dow)}
+		fields := strings.Fields(expression)
+		c.periodic = c.hours == allHours || c.minutes.hasSeveral() && fields[0][0] == '*' || c.hours.hasSeveral() && fields[1][0] == '*'
+		return c, nil
 	}
 	if err == nil || strings.HasPrefix(expression, "@") {
 		err = errors.New("use @hourly, @daily, @weekly, @monthly, @yearly, or five fields such as '*/5 * * * *'")

@@ -29,7 +29,7 @@ type Run struct {
 func runAt(t time.Time) Run { return Run{ID: t.UTC().Format(time.RFC3339Nano), Time: t.UTC()} }
 
 // Resolve returns the run of a job that its scheduler launched at start: the most recent scheduled
-// time. A start may be early by a tenth of the interval, up to one minute. An empty zone means UTC.
+// time. A start may be early by a tenth of the interval, up to one minute.
 //
 // now is the node's wall clock. It can only cause a rejection, and never changes the result. Every
 // error describes invalid input, and is meant for the user.
@@ -100,15 +100,14 @@ func (c cron) around(t time.Time, zone *time.Location) (time.Time, time.Time) {
 
 // eachTime visits the scheduled Unix times of a local date, which is given as midnight UTC.
 //
-// A skipped local time fires at the transition, and a repeated one only at its first occurrence.
-// Schedules for all 24 hours follow real time instead, so that they never pause for an hour.
+// A skipped local time fires at the transition, unless the schedule covers all 24 hours. A repeated
+// one fires twice only in a periodic schedule.
 func (c cron) eachTime(date time.Time, zone *time.Location, visit func(int64)) {
 	if !c.matchesDate(date) {
 		return
 	}
 	midnight := date.Unix()
 	change := transitionNear(midnight, zone)
-	realTime := c.hours == allHours
 	for minute := range 24 * 60 {
 		if !c.hours.has(minute/60) || !c.minutes.has(minute%60) {
 			continue
@@ -117,14 +116,14 @@ func (c cron) eachTime(date time.Time, zone *time.Location, visit func(int64)) {
 		before, after := local-change.before, local-change.after
 		occursBefore, occursAfter := before < change.at, after >= change.at
 		switch {
-		case occursBefore && occursAfter && realTime:
+		case occursBefore && occursAfter && c.periodic:
 			visit(before)
 			visit(after)
 		case occursBefore:
 			visit(before)
 		case occursAfter:
 			visit(after)
-		case !realTime:
+		case c.hours != allHours:
 			visit(change.at)
 		}
 	}

@@ -14,19 +14,22 @@ var newYear = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 func TestResolve(t *testing.T) {
 	const berlin, newYork, santiago, lordHowe = "Europe/Berlin", "America/New_York", "America/Santiago", "Australia/Lord_Howe"
 	for _, c := range []struct{ name, expression, zone, start, want, next string }{
-		{"on time", "0 2 * * *", "", "2027-01-05 02:00:00", "2027-01-05 02:00", "2027-01-06 02:00"},
-		{"very late", "0 2 * * *", "", "2027-01-06 01:58:59", "2027-01-05 02:00", "2027-01-06 02:00"},
-		{"a minute early", "0 2 * * *", "", "2027-01-05 01:59:00", "2027-01-05 02:00", "2027-01-06 02:00"},
-		{"a tenth early", "* * * * *", "", "2027-01-05 01:59:54", "2027-01-05 02:00", "2027-01-05 02:01"},
-		{"over a tenth early", "* * * * *", "", "2027-01-05 01:59:53", "2027-01-05 01:59", "2027-01-05 02:00"},
-		{"Sunday as 7", "0 0 * * 7", "", "2027-01-05 00:00:00", "2027-01-03 00:00", "2027-01-10 00:00"},
-		{"a step that misses 7", "0 */24 * * 2-7/2", "", "2027-01-03 12:00:00", "2027-01-02 00:00", "2027-01-05 00:00"},
-		{"names and steps", "5-50/20 9 * jan,Feb MON-FRI", "", "2027-01-02 00:00:00", "2027-01-01 09:45", "2027-01-04 09:05"},
-		{"longest gap", "0 0 29 2 *", "", "2096-02-29 00:00:00", "2096-02-29 00:00", "2104-02-29 00:00"},
+		{"on time", "0 2 * * *", "UTC", "2027-01-05 02:00:00", "2027-01-05 02:00", "2027-01-06 02:00"},
+		{"very late", "0 2 * * *", "UTC", "2027-01-06 01:58:59", "2027-01-05 02:00", "2027-01-06 02:00"},
+		{"a minute early", "0 2 * * *", "UTC", "2027-01-05 01:59:00", "2027-01-05 02:00", "2027-01-06 02:00"},
+		{"a tenth early", "* * * * *", "UTC", "2027-01-05 01:59:54", "2027-01-05 02:00", "2027-01-05 02:01"},
+		{"over a tenth early", "* * * * *", "UTC", "2027-01-05 01:59:53", "2027-01-05 01:59", "2027-01-05 02:00"},
+		{"Sunday as 7", "0 0 * * 7", "UTC", "2027-01-05 00:00:00", "2027-01-03 00:00", "2027-01-10 00:00"},
+		{"a step that misses 7", "0 */24 * * 2-7/2", "UTC", "2027-01-03 12:00:00", "2027-01-02 00:00", "2027-01-05 00:00"},
+		{"names and steps", "5-50/20 9 * jan,Feb MON-FRI", "UTC", "2027-01-02 00:00:00", "2027-01-01 09:45", "2027-01-04 09:05"},
+		{"longest gap", "0 0 29 2 *", "UTC", "2096-02-29 00:00:00", "2096-02-29 00:00", "2104-02-29 00:00"},
 		{"end of a leap year", "@daily", berlin, "2040-12-31 12:00:00", "2040-12-30 23:00", "2040-12-31 23:00"},
 		{"Berlin skips", "30 2 * * *", berlin, "2027-03-28 01:30:00", "2027-03-28 01:00", "2027-03-29 00:30"},
 		{"Berlin repeats", "0 2 * * *", berlin, "2027-10-31 01:00:00", "2027-10-31 00:00", "2027-11-01 01:00"},
 		{"hourly in a repeated hour", "@hourly", berlin, "2027-10-31 00:00:00", "2027-10-31 00:00", "2027-10-31 01:00"},
+		{"wildcard minute", "*/5 0-6 * * *", berlin, "2027-10-31 01:05:00", "2027-10-31 01:05", "2027-10-31 01:10"},
+		{"wildcard hour", "0 */2 * * *", berlin, "2027-10-31 01:00:00", "2027-10-31 01:00", "2027-10-31 03:00"},
+		{"daily despite a wildcard", "*/60 2 * * *", berlin, "2027-10-31 01:00:00", "2027-10-31 00:00", "2027-11-01 01:00"},
 		{"New York skips", "0 2 * * *", newYork, "2026-03-08 07:00:00", "2026-03-08 07:00", "2026-03-09 06:00"},
 		{"New York repeats", "30 1 * * *", newYork, "2026-11-01 06:30:00", "2026-11-01 05:30", "2026-11-02 06:30"},
 		{"Santiago skips midnight", "@daily", santiago, "2026-09-06 04:00:00", "2026-09-06 04:00", "2026-09-07 03:00"},
@@ -76,7 +79,7 @@ func TestResolveAgreesWithANaiveScheduler(t *testing.T) {
 				if c.hours == allHours {
 					due = matches(localTime(at))
 				}
-				if due {
+				if due || strings.Contains(expression, "*/") && matches(localTime(at)) {
 					run, err := Resolve(expression, name, at, at)
 					require.NoError(t, err)
 					require.Equal(t, []time.Time{at, at}, []time.Time{next, run.Time}, "%s in %s", expression, name)
@@ -125,6 +128,8 @@ func TestInvalidZones(t *testing.T) {
 		_, err := Resolve("@daily", zone, newYear, newYear)
 		assert.ErrorContains(t, err, "unknown time zone", zone)
 	}
+	_, err := Resolve("@daily", "", newYear, newYear)
+	assert.ErrorContains(t, err, "requires the scheduler's time zone")
 }
 
 func TestInvalidStartTimes(t *testing.T) {
@@ -133,7 +138,7 @@ func TestInvalidStartTimes(t *testing.T) {
 		"5 minutes ahead": newYear.Add(maxStartAhead + 1),
 		"24 hours behind": newYear.Add(-maxStartBehind - 1),
 	} {
-		_, err := Resolve("@daily", "", start, newYear)
+		_, err := Resolve("@daily", "UTC", start, newYear)
 		assert.ErrorContains(t, err, want)
 	}
 }

@@ -3,6 +3,7 @@ package schedule
 import (
 	"archive/zip"
 	_ "embed" // for zonesZip
+	"errors"
 	"fmt"
 	"io/fs"
 	"sort"
@@ -26,7 +27,10 @@ var zones = sync.OnceValues(func() (*zip.Reader, error) {
 var loadedZones sync.Map
 
 func loadZone(name string) (*time.Location, error) {
-	if name == "" || name == "UTC" {
+	switch name {
+	case "": // with a wrong default, two runs would share an ID when the scheduler's offset changes
+		return nil, errors.New("a schedule requires the scheduler's time zone: use UTC or an IANA name such as Europe/Berlin")
+	case "UTC":
 		return time.UTC, nil
 	}
 	if zone, ok := loadedZones.Load(name); ok {

@@ -24,7 +24,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// GetRun needs either `id`, or `schedule` with `start_time`.
+// GetRun needs either `id`, or `schedule` with `time_zone` and `start_time`.
 type GetRun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -33,7 +33,7 @@ type GetRun struct {
 	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// A cron expression with five fields, or a name such as "@daily".
 	Schedule string `protobuf:"bytes,3,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	// The schedule's IANA time zone. The default is UTC.
+	// The scheduler's IANA time zone, such as "Europe/Berlin" or "UTC".
 	TimeZone string `protobuf:"bytes,4,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	// When the caller started, in RFC 3339. Keep it unchanged across waits and retries.
 	StartTime     string       `protobuf:"bytes,5,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`

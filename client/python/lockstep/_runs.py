@@ -18,7 +18,8 @@ class Schedule(NamedTuple):
 
     cron: str
     """Five fields, such as "0 2 * * *", or a name such as "@daily"."""
-    time_zone: str = "UTC"
+    time_zone: str
+    """The scheduler's IANA time zone, such as "Europe/Berlin" or "UTC"."""
     start: datetime | None = None
     """When the scheduler started the job. The default is the time of the call. Set it if you retry calls."""
 

@@ -10,5 +10,5 @@ instant = datetime.fromtimestamp(int(unix_time), timezone(timedelta(hours=-5)))
 runs: list[Grant] = []
 client.once(job, instant, runs.append)
 client.once(job, str(instant), runs.append)
-client.once(job, Schedule("0 * * * *", start=instant + timedelta(seconds=40)), runs.append)
+client.once(job, Schedule("0 * * * *", "UTC", start=instant + timedelta(seconds=40)), runs.append)
 print("result", len(runs), client.rate_limiter("/shared/rate", 9, timedelta(days=1)).for_key(key).take().remaining)

@@ -17,7 +17,7 @@ export function queryOf(path: string, runId: RunId): Json {
   check.text(path, "a path");
   if (typeof runId === "string") return { path, id: runId };
   if (types.isDate(runId)) return { path, id: runId.toISOString() };
-  if (!runId?.cron) throw new TypeError('a run ID must be a string, a Date, or a schedule such as { cron: "0 2 * * *" }');
+  if (!runId?.cron) throw new TypeError('a run ID must be a string, a Date, or a schedule with cron and timeZone');
   const { cron, timeZone, start = new Date() } = check.checkOptions(runId, SCHEDULE);
   return { path, schedule: cron, timeZone, startTime: start.toISOString() };
 }

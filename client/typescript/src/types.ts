@@ -169,8 +169,8 @@ export interface LockEvent {
 export interface Schedule {
   /** Five fields, such as "0 2 * * *", or a name such as "@daily". */
   cron: string;
-  /** The scheduler's IANA time zone, such as "Europe/Berlin". The default is UTC. */
-  timeZone?: string;
+  /** The scheduler's IANA time zone, such as "Europe/Berlin" or "UTC". */
+  timeZone: string;
   /** When the scheduler started the job. The default is the time of the call. Set it if you retry calls. */
   start?: Date;
 }
