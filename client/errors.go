@@ -164,7 +164,8 @@ const (
 	ReasonAlreadyRun Reason = "the run is already recorded"
 	// ReasonRunTooOld: the scheduled time is older than the job's history, so it may have run before.
 	ReasonRunTooOld Reason = "the run is too old"
-	// ReasonRunActive: a running run cannot be deleted, and its job cannot start another run.
+	// ReasonRunActive: a running run cannot be deleted, and its grant can neither start another run
+	// nor be converted.
 	ReasonRunActive Reason = "a run is in progress"
 	// ReasonRunUnknown: the run was deleted or started again.
 	ReasonRunUnknown Reason = "unknown run"

@@ -33,6 +33,7 @@ type conversion struct {
 //     enclosing grant also ends a wait.
 //   - [ErrInvalid] with [ReasonAlreadyWaiting]: another conversion of the grant is in progress.
 //   - [ErrInvalid]: the grant would lose permissions while another acquisition shares it; see [Reentrant].
+//   - [ErrInvalid] with [ReasonRunActive]: a run-once job is running under the grant.
 //   - Any other error of [Lock.Acquire].
 func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error {
 	options := lockOptions{wait: noLimit}.forRequest(opts)
@@ -130,7 +131,7 @@ func (c *conversion) decidedLocked(d decision) {
 		h.info.Mode = c.to
 	case errors.Is(d.err, ReasonNotHeld):
 		h.loseLocked(h.unknown())
-	case h.info.Mode != c.to:
+	case h.info.Mode != c.to, errors.Is(d.err, ReasonRunActive):
 		h.info.Mode = c.from
 	}
 	c.notifyLocked(d.err)

@@ -29,6 +29,9 @@ func (e *Engine) convert(s *session, c *Convert) Result {
 	if g.mode == mode.Permit {
 		return e.reject(ReasonPermits)
 	}
+	if _, running := e.running[g.token]; running {
+		return e.reject(ReasonRunActive) // a run needs its exclusive grant until it ends
+	}
 	if mode.Covers(g.mode, c.Mode) {
 		return e.swapNow(s, l, g.token, c.Mode)
 	}

@@ -172,6 +172,7 @@ var rejections = []struct {
 	{"to start a run with a grant that is being revoked", "acquire a /x; revoke b /x token=1; start-run a /x v1", nil, ReasonRevoked},
 	{"to start a run ID again", running + "start-run a /x v1 nonce=2", nil, ReasonAlreadyRun},
 	{"to start a run while another one is running", running + "start-run a /x v2", nil, ReasonRunActive},
+	{"to convert the grant of a running run", running + "convert a /x token=1 to=shared", nil, ReasonRunActive},
 	{"to delete a running run", running + "delete-run a /x v1", nil, ReasonRunActive},
 	{"to finish another caller's run", running + "finish-run a /x v1 nonce=2", nil, ReasonRunUnknown},
 	{"a new run ID at the quota", running + "finish-run a /x v1; acl a /:quota:runs-1; start-run a /x v2", nil, ReasonQuota},

@@ -240,8 +240,8 @@ func (e *Engine) endRun(r *keyedRecord, state RunState) *keyedRecord {
 	return r
 }
 
-// interruptRun marks a grant's running run, if any, as unfinished. The grant has ended, was
-// converted, or has lost its session.
+// interruptRun marks a grant's running run, if any, as unfinished. The grant has ended, or has
+// lost its session.
 func (e *Engine) interruptRun(token Token) {
 	if key, found := e.running[token]; found {
 		r, _ := e.records.Get(key)

@@ -242,3 +242,14 @@ func TestAScheduledRunKeepsItsIDWhileItWaits(t *testing.T) {
 		assert.False(t, f.runs(minute.String(), once.WithLock(client.WithWait(0))), "a skip needs no lock")
 	})
 }
+
+func TestAJobKeepsItsExclusiveGrant(t *testing.T) {
+	inCluster(t, func(t *testing.T, f fixture) {
+		_, err := once.Do(t.Context(), f.c, report, "1", func(ctx context.Context, g *client.Grant) error {
+			assert.ErrorIs(t, g.Downgrade(ctx), client.ReasonRunActive)
+			assert.Equal(t, client.ModeExclusive, g.Mode())
+			return nil
+		})
+		require.NoError(t, err)
+	})
+}

@@ -26,6 +26,9 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 	if g.mode == history.Permit {
 		return s.reject(history.ReasonPermits)
 	}
+	if s.runningUnder(g.token) != nil {
+		return s.reject(history.ReasonRunActive)
+	}
 	w := &waiter{
 		session: x, owner: c.Owner, sequence: c.Sequence, age: g.age, converts: g,
 		index: s.index, sinceTime: s.now, deadline: s.endOf(c.Wait), requested: []history.LockRequest{{Path: c.Path, Mode: c.Mode}},

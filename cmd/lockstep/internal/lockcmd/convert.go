@@ -26,7 +26,7 @@ func convertCommand(out cli.Output) *cobra.Command {
 IX, S, SIX or X without releasing it. If the command holds several locks, PATH says which one.
 An upgrade may have to wait for other holders; it is served before all new requests. If two
 shared holders both ask for X, the second is rejected with exit code 75: it must release its
-lock and acquire it again.
+lock and acquire it again. The lock of a --once or --once-per job cannot be converted.
 
 The conversion also changes the grant's token. Pass the output to eval to update the variables.
 After a failure the output is a statement that fails, such as "(exit 75)".`,
@@ -61,6 +61,9 @@ After a failure the output is a statement that fails, such as "(exit 75)".`,
 		}
 		defer showProgress(out, progressDelay, "waiting for other holders, to change the lock to "+args[0])()
 		err := control(cmd.Context(), out, q, *format)
+		if errors.Is(err, client.ReasonRunActive) {
+			return cli.Usagef("lockstep convert: the lock of a --once or --once-per job must stay exclusive: use a second lock")
+		}
 		if errors.Is(err, client.ErrHeld) && errors.Is(err, client.Reason("")) { // no other reason is given
 			out.Notef("the lock cannot change to %s now, because others block it: lockstep locks", args[0])
 			return cli.ExitError(cli.ExitNotAcquired)
