@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"lockstep/engine/authz"
 )
 
 // takeOf returns request n for one permit per second.
@@ -126,6 +128,40 @@ func TestLimitRateReceipts(t *testing.T) {
 func TestScheduledRunsKept(t *testing.T) {
 	require.Equal(t, 10_000, DefaultLimits().scheduledRunsKept(500_000))
 	require.Equal(t, 1_000, DefaultLimits().scheduledRunsKept(500_001))
+}
+
+func TestFrequentJobLeavesSpaceInItsQuota(t *testing.T) {
+	for _, quota := range []authz.Quota{{Principal: "a", Runs: 160}, {Namespace: "/a", Runs: 160}} {
+		tr := newTrial(t, nil)
+		list := authz.List{Rules: []authz.Rule{
+			{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "a", Path: "/a", Permissions: authz.Admin},
+		}}
+		list.Quotas = []authz.Quota{quota}
+		tr.fine(tr.do(&SetACL{Request: tr.request(1), List: list}))
+		tr.fine(tr.do(&Acquire{Request: tr.request(tr.open("a")), Owner: 1, Path: "/a", Mode: Exclusive}))
+		run := func(id string) Reason {
+			if rejection, ok := tr.do(&StartRun{Principal: "a", Path: "/a", ID: id, Token: 1}).(*Rejected); ok {
+				return rejection.Reason
+			}
+			tr.fine(tr.do(&FinishRun{Principal: "a", Path: "/a", ID: id, Outcome: RunSucceeded}))
+			return 0
+		}
+		for i := range 200 {
+			require.Zero(t, run(minuteID(i)), "minute %d", i)
+		}
+		for i := range 40 {
+			require.Zero(t, run(fmt.Sprint("name", i)))
+		}
+		for i := 200; i < 220; i++ { // names fill whatever the window frees
+			run(fmt.Sprint("name", i))
+			run(fmt.Sprint("other", i))
+			require.Zero(t, run(minuteID(i)), "minute %d", i)
+		}
+		require.Equal(t, ReasonQuota, run("new"))
+		require.Equal(t, ReasonAlreadyRun, run("name0"))
+		require.Equal(t, ReasonAlreadyRun, run(minuteID(120)))
+		require.Equal(t, ReasonRunTooOld, run(minuteID(119)))
+	}
 }
 
 func TestRecordFormatIsPinned(t *testing.T) { pinned(t, "testdata/snapshot_records", withRecords()) }

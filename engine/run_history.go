@@ -4,6 +4,9 @@ import (
 	"iter"
 	"strings"
 	"time"
+
+	"lockstep/api/lockpath"
+	"lockstep/engine/authz"
 )
 
 // A job forgets its oldest scheduled runs. Its floor is the newest time that it has forgotten. A
@@ -49,7 +52,7 @@ func (e *Engine) admitNewRun(u *user, key RecordKey) Result {
 		return e.checkRecordCapacity(u, &runBudget, runs, key.Path)
 	}
 	floor, floorID := e.floorOf(key.Path)
-	evicted := e.runsToEvict(key.Path, e.limits.scheduledRunsKept(runs))
+	evicted := e.runsToEvict(key.Path, e.runWindow(u, key.Path, runs))
 	if key.ID <= floorID || len(evicted) > 0 && key.ID < evicted[len(evicted)-1].key.ID {
 		return e.reject(ReasonRunTooOld)
 	}
@@ -66,6 +69,25 @@ func (e *Engine) admitNewRun(u *user, key RecordKey) Result {
 		e.forgetRun(r)
 	}
 	return nil
+}
+
+// runWindow returns how many scheduled runs a job keeps. Above three quarters of a limit or quota,
+// that is 100 by default. If the window shrank only at the limit, a frequent job would leave no
+// space for names, or for jobs with a short history.
+func (e *Engine) runWindow(u *user, path string, runs int) int {
+	padded := func(used int) int { return (used + 1) * 4 / 3 }
+	own := padded(int(*u.recordsOf(RecordRun)))
+	nearLimit := exceededLimit(u.permissions, runBudget.name, e.limits.Runs(), padded(runs), own) != ""
+	if !nearLimit && e.acl != nil {
+		namespace := lockpath.Namespace(path)
+		ownQuota, sharedQuota := int(runBudget.quota(u.quota)), int(runBudget.quota(e.acl.QuotaIn(namespace)))
+		nearLimit = ownQuota != 0 && own > ownQuota ||
+			sharedQuota != 0 && padded(e.countRecords(runBudget.kinds, authz.Spans(namespace)...)) > sharedQuota
+	}
+	if nearLimit {
+		return max(2, int(e.limits.Runs()/10_000))
+	}
+	return e.limits.scheduledRunsKept(runs)
 }
 
 // runsToEvict returns the oldest scheduled runs that a new one displaces. None is running, because

@@ -22,16 +22,24 @@ const (
 // exceeded rejects what would exceed a limit, or the share that one principal may have of it, and otherwise returns
 // nil. used and own are what all principals and this one would use. Shares do not apply to operators, or while there are no access rules.
 func (e *Engine) exceeded(of *authz.Of, name string, limit uint64, used, own int) Result {
+	if name := exceededLimit(of, name, limit, used, own); name != "" {
+		return e.exhausted(name)
+	}
+	return nil
+}
+
+// exceededLimit returns the name of the limit or share that the usage exceeds, or "".
+func exceededLimit(of *authz.Of, name string, limit uint64, used, own int) string {
 	if !of.Operator() {
 		limit -= limit / reserved
 	}
 	switch left := int(limit) - used; {
 	case left < 0:
-		return e.exhausted(name)
+		return name
 	case !of.Operator() && own > shareOfAll*left:
-		return e.exhausted(name + perPrincipal)
+		return name + perPrincipal
 	default:
-		return nil
+		return ""
 	}
 }
 

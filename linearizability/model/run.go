@@ -115,6 +115,9 @@ func (s *Service) makeSpaceFor(next *record, id string) history.Result {
 	if len(b.used) > b.limit/2 {
 		window = max(2, b.limit/1000)
 	}
+	if s.nearRunLimit(next) {
+		window = max(2, b.limit/10_000)
+	}
 	kept := those(b.used, func(r *record) bool { return r.path == next.path && scheduled(r.run.ID) })
 	evicted := kept[:min(max(len(kept)+1-window, 0), maxEvictions)]
 	if floor != nil && !later(id, floor.floor) || slices.ContainsFunc(evicted, func(r *record) bool { return later(r.run.ID, id) }) {
@@ -128,6 +131,17 @@ func (s *Service) makeSpaceFor(next *record, id string) history.Result {
 		s.forgetRun(r)
 	}
 	return history.Result{}
+}
+
+// nearRunLimit reports whether a new run would exceed three quarters of a limit or quota.
+func (s *Service) nearRunLimit(next *record) bool {
+	b, namespace := s.budgetOf(history.RecordRun), namespaceOf(next.path)
+	padded := func(used []*record) int { return (len(used) + 1) * 4 / 3 }
+	over := func(n, quota int) bool { return quota > 0 && n > quota }
+	own := padded(those(b.used, func(r *record) bool { return r.principal == next.principal }))
+	inside := padded(those(b.used, func(r *record) bool { return Below(r.path, namespace) }))
+	return s.exceeded(next.principal, b.name, uint64(b.limit), padded(b.used), own) != "" ||
+		over(own, s.acl.quota(next.principal, b.quota)) || over(inside, s.acl.namespaceQuota(namespace, b.quota))
 }
 
 // forgetRun deletes a run. The floor keeps a scheduled one from starting again.
