@@ -25,8 +25,8 @@ func (m *Membership) withdraw() error {
 	for tries := 0; ; tries++ {
 		// Grant.SetValue would reject a grant that is lost locally, but still listed.
 		_, err := grant.Session().SetValue(m.life, m.path, nil, client.ForToken(grant.Token()))
-		if isGone(err) || m.life.Err() != nil { // an ended membership releases its grant
-			return nil
+		if isGone(err) || m.life.Err() != nil {
+			return nil //nolint:nilerr // an ended membership releases its grant
 		}
 		if !client.Retryable(err) {
 			return err
