@@ -55,6 +55,7 @@ const rules = 'it contradicts the policy of its namespace, which LockEngine does
 const permissions = 'the permissions oracle checks who may do what';
 const leases = 'Lease has it';
 const routes = 'Move has it';
+const runs = 'the reference-model and run-once oracles check run records';
 export const rejections = {
   'session-unknown': sessions, 'session-expired': sessions, 'wrong-credential': sessions,
   'sequence-acknowledged': retries, 'sequence-window': retries, 'sequence-reused': retries, cancelled: retries,
@@ -67,6 +68,7 @@ export const rejections = {
   'lease-unknown': leases, 'lease-ended': leases, 'timed-out': leases, 'secret-reused': leases,
   adopted: 'adoption is not modeled',
   moved: routes, moving: routes, 'cross-shard': routes, spread: routes, routes,
+  'already-run': runs, 'run-too-old': runs, 'run-active': runs, 'run-unknown': runs,
 };
 
 // Fields of requests that do not matter to LockEngine.
