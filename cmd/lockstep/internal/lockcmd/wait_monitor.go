@@ -52,7 +52,7 @@ var (
 		Text: "would wait for itself",
 		Code: cli.ExitUsage,
 		Hint: "if the outer lock suffices for the inner command, add --reentrant to the inner \"lockstep lock\"; " +
-			"otherwise use a different lock",
+			"otherwise, or with --once or --once-per, use a different lock",
 	}
 )
 
