@@ -50,7 +50,10 @@ func parseCron(expression string) (cron, error) {
 	}
 	parsed, err := parser.Parse(expression)
 	if s, ok := parsed.(*gocron.SpecSchedule); ok {
-		c := cron{minutes: set(s.Minute) & allMinutes, hours: set(s.Hour) & allHours, days: set(s.Dom), months: set(s.Month), weekdays: set(s.Dow)}
+		c := cron{
+			minutes: set(s.Minute) & allMinutes, hours: set(s.Hour) & allHours,
+			days: set(s.Dom), months: set(s.Month), weekdays: set(s.Dow),
+		}
 		fields := strings.Fields(expression)
 		c.periodic = c.hours == allHours || c.minutes.hasSeveral() && fields[0][0] == '*' || c.hours.hasSeveral() && fields[1][0] == '*'
 		return c, nil
