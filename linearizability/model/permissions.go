@@ -108,7 +108,7 @@ func (s *Service) authorize(x *session, c *history.Command) history.Result {
 			return history.Result{}
 		}
 	case history.CommandRevoke:
-		if g := s.holder(c.Path, c.Token); g != nil && g.session == s.nobody && g.maker == x.principal {
+		if g := s.holder(c.Path, c.Token); g != nil && g.session == s.ownerless && g.maker == x.principal {
 			return history.Result{} // it left the lock behind
 		}
 	case history.CommandSetACL, history.CommandInitRoutes, history.CommandSetClusters, history.CommandSetRoutes, history.CommandSpread,

@@ -9,7 +9,7 @@ func (s *Service) revoke(_ *session, c *history.Command) history.Result {
 	switch {
 	case g == nil:
 		return s.reject(history.ReasonNoGrant)
-	case g.session == s.nobody:
+	case g.session == s.ownerless:
 		s.endGrant(g, history.EndRevoked)
 	case c.Now:
 		s.endGrant(g, history.EndBroken)
@@ -60,8 +60,8 @@ func (s *Service) leaveBehind(g *grant, why history.EndReason) {
 		Reason: why,
 	})
 	x.grants = remove(x.grants, g)
-	g.session = s.nobody
+	g.session = s.ownerless
 	g.owner = 0
 	g.maker = x.principal
-	s.nobody.grants = append(s.nobody.grants, g)
+	s.ownerless.grants = append(s.ownerless.grants, g)
 }

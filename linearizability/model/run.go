@@ -185,7 +185,7 @@ func (s *Service) endRun(r *record, state history.RunState) {
 // interruptRuns marks the runs whose tokens no session holds anymore as unfinished.
 func (s *Service) interruptRuns() {
 	for _, r := range those(s.records, func(r *record) bool { return r.run.State == history.RunRunning }) {
-		if g := s.holder(r.path, r.run.Token); g == nil || g.session == s.nobody {
+		if g := s.holder(r.path, r.run.Token); g == nil || g.session == s.ownerless {
 			s.endRun(r, history.RunUnfinished)
 		}
 	}

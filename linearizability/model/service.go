@@ -40,8 +40,8 @@ type Service struct {
 	pendingChecks map[history.Outer]*pendingCheck
 	// touched holds the locks at which something has ended since the last settle, or where it has left work.
 	touched []*lock
-	// nobody holds the persistent grants whose sessions are over.
-	nobody *session
+	// ownerless holds the persistent grants whose sessions are over.
+	ownerless *session
 	// leases holds the sessions that are leases, by ID. receipts are ordered by time and hash.
 	leases   []*session
 	receipts []*receipt
@@ -68,7 +68,7 @@ func New(limits history.Limits) *Service {
 	return &Service{
 		limits: withDefaults(limits), sessions: make(map[uint64]*session), locks: make(map[string]*lock),
 		rules: make(map[string]rules), pendingChecks: make(map[history.Outer]*pendingCheck),
-		nobody: &session{state: history.SessionExpired}, copies: make(map[history.Range]uint64),
+		ownerless: &session{state: history.SessionExpired}, copies: make(map[history.Range]uint64),
 	}
 }
 
@@ -141,7 +141,7 @@ func (s *Service) execute(c *history.Command) history.Result {
 		}
 		return s.decision(c)
 	case history.CommandRequireRoutes:
-		return s.putTable(s.nobody, everything, s.tableFor(c), 0 /* counter */)
+		return s.putTable(s.ownerless, everything, s.tableFor(c), 0 /* counter */)
 	case history.CommandOpenSession:
 		return s.open(c)
 	case history.CommandAcquireLease:
