@@ -85,3 +85,20 @@ func ShellQuote(s string) string {
 	}
 	return "$'" + escape(strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(s), dangerous) + "'"
 }
+
+// Characters that sh, bash, zsh, fish, PowerShell and cmd all pass on literally. At the start of an
+// argument, "-" would begin a flag, and "@" and "=" an expansion.
+const (
+	safeAtStart = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/_.:"
+	safeInside  = safeAtStart + "-+@="
+)
+
+// ShellArg returns s for use as an argument in a suggested command, or the placeholder, such as
+// "PATH", if a shell or a flag parser could interpret s. It never quotes, because the reader's shell
+// is unknown and no quoting works in all of them.
+func ShellArg(s, placeholder string) string {
+	if s == "" || !strings.Contains(safeAtStart, s[:1]) || strings.Trim(s, safeInside) != "" {
+		return placeholder
+	}
+	return s
+}
