@@ -783,7 +783,10 @@ type Introduction struct {
 	// may have lost its majority forever, so a node with an empty disk does not join it yet.
 	Unsettled bool `protobuf:"varint,13,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
 	// What shows a node with an empty disk that its cluster has existed before, or empty. No new cluster is formed with such a node.
-	Traces        string `protobuf:"bytes,14,opt,name=traces,proto3" json:"traces,omitempty"`
+	Traces string `protobuf:"bytes,14,opt,name=traces,proto3" json:"traces,omitempty"`
+	// Set while the node asks the leader to replace its stored address, moved_from, with moved_to.
+	MovedFrom     string `protobuf:"bytes,15,opt,name=moved_from,json=movedFrom,proto3" json:"moved_from,omitempty"`
+	MovedTo       string `protobuf:"bytes,16,opt,name=moved_to,json=movedTo,proto3" json:"moved_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -912,6 +915,20 @@ func (x *Introduction) GetUnsettled() bool {
 func (x *Introduction) GetTraces() string {
 	if x != nil {
 		return x.Traces
+	}
+	return ""
+}
+
+func (x *Introduction) GetMovedFrom() string {
+	if x != nil {
+		return x.MovedFrom
+	}
+	return ""
+}
+
+func (x *Introduction) GetMovedTo() string {
+	if x != nil {
+		return x.MovedTo
 	}
 	return ""
 }
@@ -14541,7 +14558,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vKIND_CLIENT\x10\x01\x12\x0e\n" +
 	"\n" +
 	"KIND_RELAY\x10\x02\x12\r\n" +
-	"\tKIND_PEER\x10\x03\"\xb5\x03\n" +
+	"\tKIND_PEER\x10\x03\"\xef\x03\n" +
 	"\fIntroduction\x12\x12\n" +
 	"\x04disk\x18\x01 \x01(\tR\x04disk\x12\x1d\n" +
 	"\n" +
@@ -14559,7 +14576,10 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05alone\x18\v \x01(\x0e2\x12.lockstep.v1.AloneR\x05alone\x12\x14\n" +
 	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12\x1c\n" +
 	"\tunsettled\x18\r \x01(\bR\tunsettled\x12\x16\n" +
-	"\x06traces\x18\x0e \x01(\tR\x06traces\"d\n" +
+	"\x06traces\x18\x0e \x01(\tR\x06traces\x12\x1d\n" +
+	"\n" +
+	"moved_from\x18\x0f \x01(\tR\tmovedFrom\x12\x19\n" +
+	"\bmoved_to\x18\x10 \x01(\tR\amovedTo\"d\n" +
 	"\n" +
 	"DiskMember\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
