@@ -129,6 +129,8 @@ func (c *Cluster) checkServes(ctx context.Context, path string) error {
 		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, unconfirmed: true, Detail: detailUnconfirmed}
 	case table.Routes.IsSpread(path):
 		return nil
+	case table.Awaits(table.Routes.Find(path)):
+		return &Error{Err: ErrUnavailable, Reason: ReasonMoving}
 	}
 	return &Error{Err: ErrInvalid, Reason: ReasonMoved, OwningCluster: table.Routes.Find(path).Cluster}
 }

@@ -250,7 +250,10 @@ func (c *Cluster) parseTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
 // agrees reports whether a cluster serves exactly those paths of a prefix that all gives it. table came with its response about
 // the prefix, and is nil if it serves them all. Clusters that agree with the same routes leave out no path, and share none.
 func agrees(all routes.Routes, prefix, cluster string, table *routes.Table) bool {
-	expected := &routes.Table{Cluster: cluster, Confirmed: true, Routes: all}
+	expected := &routes.Table{Cluster: cluster, Confirmed: true, Routes: slices.Clone(all)}
+	for i := range expected.Routes {
+		expected.Routes[i].Source = "" // otherwise all clusters would agree to leave out a pending range
+	}
 	switch {
 	case len(all) == 0:
 		return table.ServesAll(prefix)

@@ -124,6 +124,7 @@ func (f *federated) divide() {
 	require.NoError(t, err)
 	require.NoError(t, a.TransferRange(ctx, drain, state.Digest))
 	require.NoError(t, b.SetRoutes(ctx, tableOf(a), false /* confirm */))
+	require.NoError(t, b.AcceptRange(ctx, tableOf(b).Routes.Find("/orders"), state, false /* allowLoss */))
 }
 
 func TestRouting_MovingCountsAsWaiting(t *testing.T) {

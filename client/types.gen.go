@@ -356,6 +356,9 @@ func fromRoute(in *lockstepv1.Route) (out routes.Route) {
 	out.Range = fromRange(in.GetRange())
 	out.Cluster = in.GetCluster()
 	out.Number = in.GetNumber()
+	out.Source = in.GetSource()
+	out.Digest = in.GetDigest()
+	out.Arrival = in.GetArrival()
 	return out
 }
 

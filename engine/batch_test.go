@@ -74,6 +74,7 @@ func everyCommand() []Command {
 		&Spread{Request: r, Path: "/a"},
 		&Drain{Request: r, Range: rangeOf("/a@16+8"), To: "b", Number: 5, For: 1},
 		&TransferRange{Request: r, Number: 5, Digest: 6},
+		&AcceptRange{Request: r, Range: rangeOf("/a"), Number: 5, Digest: 6, Recopies: 7, AllowLoss: true},
 		&CopyValues{Request: r, Range: rangeOf("/a"), Number: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}}},
 		&TakePermits{Principal: "p", RequestHash: [32]byte{7}, Wait: WaitForever, Withdraw: true, Limits: []RateLimit{
 			{Path: "/a", Key: "k", Rate: 2, Period: time.Second, Burst: 4, Cost: 3},

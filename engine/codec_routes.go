@@ -4,7 +4,7 @@ import "lockstep/api/routes"
 
 // Lengths of the shortest encodings.
 const (
-	minRouteBytes       = 5
+	minRouteBytes       = 8
 	minClusterBytes     = 5
 	minCopiedValueBytes = 11
 	minCopyMarkBytes    = 4
@@ -31,7 +31,7 @@ func (x codec) table(t *routes.Table) codec {
 	x = elements(x, (*[]routes.Route)(&t.Routes), minRouteBytes)
 	for i := range t.Routes {
 		r := &t.Routes[i]
-		x = x.pathRange(&r.Range).string(&r.Cluster).uint(&r.Number)
+		x = x.pathRange(&r.Range).string(&r.Cluster).uint(&r.Number).string(&r.Source).uint(&r.Digest).uint(&r.Arrival)
 	}
 	return x
 }
@@ -61,7 +61,7 @@ func (x codec) federation(st *state) codec {
 		return x
 	}
 	x = x.table(f.table).pathRange(&f.drain.Range).string(&f.drain.To).token(&f.drain.Number).logTime(&f.drain.Until)
-	x = elements(x, &f.copies, minCopyMarkBytes)
+	x = elements(x.uint(&f.recopies), &f.copies, minCopyMarkBytes)
 	for i := range f.copies {
 		x = x.pathRange(&f.copies[i].Range).token(&f.copies[i].number)
 	}

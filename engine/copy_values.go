@@ -29,6 +29,7 @@ type CopyValues struct {
 	Range routes.Range
 	// Number is that of the source's drain. To delete values, it is the counter of the range's owner at a time without a drain.
 	// The cluster rejects a lower number than it has seen for a path, so the pages of a stalled mover change nothing.
+	// In a pending range, the target requires the route's number, and the source rejects all pages.
 	Number Token
 	// Values is sorted by kind, path and ID. It may be empty.
 	Values []CopiedValue
@@ -98,6 +99,9 @@ func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
 	if len(next.copies) > maxCopies {
 		return e.rejectRoutes("the cluster remembers copies in %d ranges of others: move some of these ranges first", maxCopies)
 	}
+	if _, pending := e.awaitedRoute(c.Range, c.Number); pending {
+		next.recopies++
+	}
 	e.federation = &next
 	for _, v := range c.Values {
 		if v.Kind != 0 {
@@ -123,7 +127,10 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	table := e.Routes()
 	later := slices.DeleteFunc(slices.Clone(e.federation.copies), func(m copyMark) bool { return m.number <= c.Number })
 	outdated := slices.ContainsFunc(later, func(m copyMark) bool { return m.Range == c.Range }) ||
-		slices.ContainsFunc(table.Routes.In(c.Range), func(r routes.Route) bool { return table.Owns(r) || Token(r.Number) > c.Number })
+		slices.ContainsFunc(table.Routes.In(c.Range), func(r routes.Route) bool { return table.Stores(r) || Token(r.Number) > c.Number })
+	if _, pending := e.awaitedRoute(c.Range, c.Number); pending {
+		later, outdated = nil, false // any later copy belongs to a move that a restore has undone
+	}
 	var records, bytes int
 	for _, v := range c.Values {
 		outdated = outdated || !table.Routes.Contains(c.Range, v.Path) ||
@@ -167,6 +174,8 @@ type RangeSummary struct {
 	// Digest also covers the Runs. It omits the Limiters, which keep refilling in both clusters.
 	Limiters, Runs         uint64
 	FreeLimiters, FreeRuns uint64
+	// Recopies counts the cluster's CopyValues in pending ranges.
+	Recopies uint64
 }
 
 // inRange yields the records of a range after a path. The cluster must have a table.
@@ -230,6 +239,7 @@ func (v *View) Summarize(r routes.Range) RangeSummary {
 		s.Runs++
 		s.Digest = fingerprint.Of(s.Digest, encoded)
 	}
+	s.Recopies = v.federation.recopies
 	limiters, runs := v.recordTotals()
 	s.FreeLimiters = v.limits.Limiters() - uint64(limiters)
 	s.FreeRuns = v.limits.Runs() - uint64(runs)

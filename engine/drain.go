@@ -37,6 +37,7 @@ type Drained struct {
 }
 
 // TransferRange routes the range of the drain with Number to its target. This is the commit point of a move.
+// The route is pending, and the source keeps its copy, until the target applies AcceptRange.
 //
 // A range may have too many locks to examine in one entry. So the leader proposes the command only after View.RejectGive.
 //
@@ -115,7 +116,7 @@ func (e *Engine) checkDrain(r routes.Range, to string) Result {
 		return e.rejectRoutes("%s is not another active cluster of the federation: see `lockstep routes`", to)
 	case (r.Slots != 0) != table.Routes.IsSpread(r.Prefix):
 		return e.rejectRoutes("%v cannot move: a spread namespace moves in slots, and any other as a whole", r)
-	case !slices.Equal(table.Routes.In(r).Owners(), []string{table.Cluster}):
+	case !table.ServesRange(r):
 		return e.rejectRoutes("cluster %s does not own all of %v: see `lockstep routes`", table.Cluster, r)
 	case len(prefixes) > routes.MaxNamespaces && !slices.Contains(prefixes, r.Prefix):
 		return e.rejectRoutes("at most %d namespaces can have routes: move / instead, or spread a large namespace", routes.MaxNamespaces)
@@ -161,6 +162,8 @@ func (e *Engine) transferRange(s *session, c *TransferRange) Result {
 		return e.rejectRoutes(drainIsOver)
 	}
 	next := *e.Routes()
-	next.Routes = next.Routes.With(routes.Route{Range: d.Range, Cluster: d.To, Number: uint64(e.lastToken + 1)})
+	next.Routes = next.Routes.With(routes.Route{
+		Range: d.Range, Cluster: d.To, Number: uint64(e.lastToken + 1), Source: next.Cluster, Digest: c.Digest,
+	})
 	return e.putTable(s, d.Range.Prefix, next)
 }

@@ -19,6 +19,8 @@ type federation struct {
 	drain Draining
 	// copies has the highest number of a CopyValues for each range, until the range's routes have reached that number.
 	copies []copyMark
+	// recopies counts the CopyValues in pending ranges. See AcceptRange.
+	recopies uint64
 }
 
 // movingHint is the RetryAfter of rejections during a drain. An idle range moves in about this time.
@@ -43,9 +45,7 @@ func (s *FilteredView) Routes() *routes.Table {
 		table.Counter = uint64(s.view.lastToken)
 		return &table
 	}
-	table.Routes = slices.DeleteFunc(slices.Clone(table.Routes), func(r routes.Route) bool {
-		return r.Prefix != routes.Root && !s.ReadsAnyBelow(r.Prefix)
-	})
+	table.Routes = table.Routes.Redact(s.ReadsAnyBelow)
 	return &table
 }
 
@@ -87,6 +87,9 @@ func (st *state) rejectForeign(path string) *Rejected {
 	}
 	if owner := table.Routes.Find(path).Cluster; owner != "" && owner != table.Cluster {
 		return routeRejection(ReasonMoved, Cause{Cluster: owner}, 0)
+	}
+	if table.Confirmed { // the route is pending
+		return routeRejection(ReasonMoving, Cause{}, movingHint)
 	}
 	return routeRejection(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
 }

@@ -31,6 +31,11 @@ func (s *scenario) routes(w words) Command {
 		return &Drain{Request: s.header(w), Range: rangeOf(w.name(2)), To: w.text("to", "there"), Number: number, For: length}
 	case "give":
 		return &TransferRange{Request: s.header(w), Number: number}
+	case "accept":
+		return &AcceptRange{
+			Request: s.header(w), Range: rangeOf(w.name(2)), Number: number,
+			Digest: w.number("digest", 0), Recopies: w.number("recopies", 0), AllowLoss: w.has("allow-loss"),
+		}
 	}
 	c := &CopyValues{Request: s.header(w), Range: rangeOf(w.name(2)), Number: number}
 	for _, text := range w.names[3:] {
@@ -41,6 +46,7 @@ func (s *scenario) routes(w words) Command {
 }
 
 // table parses routes such as /a:there:7, of which the first is for "/". The clusters are those that the engine knows.
+// /a:here<there:7 is a pending route with digest 0.
 func (s *scenario) table(w words) routes.Table {
 	table := routes.Table{Federation: "f", Cluster: "there", Confirmed: !w.has("unconfirmed"), Counter: w.number("counter", 0)}
 	table.Clusters = s.engine.Routes().Clusters.Merge()
@@ -50,7 +56,8 @@ func (s *scenario) table(w words) routes.Table {
 	for _, text := range w.names[2:] {
 		if text[0] == '/' {
 			r, owner, number := s.triple(text)
-			table.Routes = table.Routes.With(routes.Route{Range: rangeOf(r), Cluster: owner, Number: number})
+			owner, source, _ := strings.Cut(owner, "<")
+			table.Routes = table.Routes.With(routes.Route{Range: rangeOf(r), Cluster: owner, Number: number, Source: source})
 		}
 	}
 	return table

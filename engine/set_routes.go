@@ -35,7 +35,7 @@ type SetClusters struct {
 	Clusters   routes.Clusters
 }
 
-// SetRoutes merges the routes of other clusters into the table. The cluster begins to serve those that lead to it.
+// SetRoutes merges the routes of other clusters into the table. Pending routes stay pending.
 //
 //lockstep:command 31
 type SetRoutes struct {
@@ -131,8 +131,8 @@ func (e *Engine) setClusters(s *session, c *SetClusters) Result {
 	case self.Epoch != old.Self().Epoch:
 		return e.rejectRoutes("another cluster named %s has begun later than this one, with token %d: if that one still runs, stop this one; "+
 			"otherwise a clock was wrong, so restore this one again with --above-token", self.Name, self.Epoch)
-	case self.State() == routes.Removed && slices.ContainsFunc(old.Routes, old.Owns):
-		return e.rejectRoutes("cluster %s still owns ranges: move them before you remove it", self.Name)
+	case self.State() == routes.Removed && slices.ContainsFunc(old.Routes, old.Stores):
+		return e.rejectRoutes("cluster %s still owns ranges, or is handing them off: move them before you remove it", self.Name)
 	}
 	return e.putTable(s, everything, next)
 }
@@ -240,6 +240,7 @@ func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
 		if old.Confirmed == table.Confirmed && old.Clusters.Equal(table.Clusters) && slices.Equal(old.Routes, table.Routes) {
 			return &Done{Position: e.position()}
 		}
+		next.recopies = e.federation.recopies
 		next.copies = unreached(e.federation.copies, table.Routes)
 		if old.Clusters.Agree(table.Clusters) { // otherwise the target may have lost the values, or be leaving
 			next.drain = e.federation.drain

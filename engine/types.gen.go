@@ -143,6 +143,9 @@ func (*DeleteRun) Kind() CommandKind { return KindDeleteRun }
 
 func (*DeleteRun) header() *Request { return nil }
 
+// Kind returns KindAcceptRange.
+func (*AcceptRange) Kind() CommandKind { return KindAcceptRange }
+
 // The kinds of commands. The struct of the same name describes each.
 const (
 	KindBecomeLeader        CommandKind = 1
@@ -180,6 +183,7 @@ const (
 	KindStartRun            CommandKind = 38
 	KindFinishRun           CommandKind = 39
 	KindDeleteRun           CommandKind = 40
+	KindAcceptRange         CommandKind = 41
 )
 
 var commandKindNames = []string{
@@ -218,6 +222,7 @@ var commandKindNames = []string{
 	KindStartRun:            "start run",
 	KindFinishRun:           "finish run",
 	KindDeleteRun:           "delete run",
+	KindAcceptRange:         "accept range",
 }
 
 var newCommand = [...]func() Command{
@@ -256,6 +261,7 @@ var newCommand = [...]func() Command{
 	KindStartRun:            func() Command { return new(StartRun) },
 	KindFinishRun:           func() Command { return new(FinishRun) },
 	KindDeleteRun:           func() Command { return new(DeleteRun) },
+	KindAcceptRange:         func() Command { return new(AcceptRange) },
 }
 
 // body encodes a command without its request header.
@@ -331,6 +337,8 @@ func (x codec) body(v Command) codec {
 		return x.string(&v.Principal).string(&v.Path).string(&v.ID).string(&v.NonceHash).byte((*uint8)(&v.Outcome))
 	case *DeleteRun:
 		return x.string(&v.Principal).string(&v.Path).string(&v.ID).token(&v.Token).bool(&v.ClearFloor)
+	case *AcceptRange:
+		return x.pathRange(&v.Range).token(&v.Number).uint(&v.Digest).uint(&v.Recopies).bool(&v.AllowLoss)
 	default:
 		bug("%T is an unknown type", v)
 		return x
@@ -419,6 +427,8 @@ func (e *Engine) perform(s *session, v Command) Result {
 		return e.transferRange(s, v)
 	case *CopyValues:
 		return e.copyValues(s, v)
+	case *AcceptRange:
+		return e.acceptRange(s, v)
 	default:
 		bug("%T is an unknown type", v)
 		return nil

@@ -195,6 +195,9 @@ var attacks = map[protoreflect.Name]attack{
 	"transfer_range": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: &lockstepv1.TransferRange{Header: a.header()}}}
 	}, forbidden},
+	"accept_range": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcceptRange{AcceptRange: &lockstepv1.AcceptRange{Header: a.header()}}}
+	}, forbidden},
 	"set_acl": {func(a *attacker) *lockstepv1.ClientFrame {
 		return aclFrame(a.guest, 1, allow("stranger", "/", authz.Admin))
 	}, forbidden},

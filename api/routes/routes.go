@@ -16,9 +16,24 @@ type Route struct {
 	// Number comes from a token counter. It rises with every change of the owner, and exceeds all tokens and versions that earlier owners
 	// have issued for the range. It is 0 for a range that has always had this owner.
 	Number uint64 `json:"number,string"`
+	// Source is the previous owner while the route is pending. It keeps a frozen copy of the range.
+	Source string `json:"source,omitempty"`
+	// Digest is the digest of that copy. Only operators can read it.
+	Digest uint64 `json:"-"`
+	// Arrival is the Number with which the owner accepted the range, or 0. Activation raises only
+	// Number, so Arrival shows whether a backup was taken before the range arrived.
+	Arrival uint64 `json:"-"`
 }
 
-func (r Route) sameOwner(s Route) bool { return r.Cluster == s.Cluster && r.Number == s.Number }
+// Pending reports whether the range has left its source, and Cluster has not accepted it yet.
+// No cluster serves a pending route.
+func (r Route) Pending() bool { return r.Source != "" }
+
+// sameOwner reports whether two routes differ only in their ranges.
+func (r Route) sameOwner(s Route) bool {
+	r.Range = s.Range
+	return r == s
+}
 
 // Routes gives each path one route, or is empty. It is sorted by prefix and slot, and so begins with the route of Root.
 type Routes []Route
@@ -94,6 +109,17 @@ func (rs Routes) OwnedBy(cluster string) []Route {
 	return slices.DeleteFunc(slices.Clone(rs), func(r Route) bool { return r.Cluster != cluster })
 }
 
+// Redact returns the route of Root and the routes of readable namespaces, without their digests.
+func (rs Routes) Redact(readable func(namespace string) bool) (visible Routes) {
+	for _, r := range rs {
+		if r.Prefix == Root || readable(r.Prefix) {
+			r.Digest = 0
+			visible = append(visible, r)
+		}
+	}
+	return visible
+}
+
 // Owners returns the sorted names of the clusters to which the routes lead.
 func (rs Routes) Owners() []string {
 	return distinct(rs, func(r Route) string { return r.Cluster })
@@ -142,7 +168,7 @@ func (rs Routes) Merge(others Routes) Routes {
 }
 
 // MergeFunc is like Merge, but lets choose decide on each route. choose gets the route that some paths have in rs, and the one that Merge
-// would give them. Only their clusters and numbers count.
+// would give them. Their ranges are ignored.
 func (rs Routes) MergeFunc(others Routes, choose func(old, newest Route) Route) Routes {
 	var next Routes
 	for _, prefix := range slices.Concat(rs, others).Prefixes() {

@@ -113,7 +113,10 @@ func TestValidateRejectsMalformedTables(t *testing.T) {
 		},
 	} {
 		table := &Table{Federation: "f", Cluster: "x", Confirmed: true, Clusters: Clusters{{Name: "x"}}, Routes: Routes{
-			{Range{Root, 0, 0}, "x", 0}, {Range{"/a", 0, 16}, "x", 1}, {Range{"/a", 16, 240}, "x", 2},
+
+			{Range: Range{Root, 0, 0}, Cluster: "x", Number: 0},
+			{Range: Range{"/a", 0, 16}, Cluster: "x", Number: 1},
+			{Range: Range{"/a", 16, 240}, Cluster: "x", Number: 2},
 		}}
 		require.NoError(t, table.Validate())
 		spoil(table)

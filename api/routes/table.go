@@ -18,7 +18,7 @@ const (
 
 	// maxBytes lets a table fit into one request. rowBytes covers the numbers of a route or a cluster.
 	maxBytes = 768 << 10
-	rowBytes = 32
+	rowBytes = 48
 	// maxCounter keeps tokens within 53 bits.
 	maxCounter = 1<<53 - 1<<40
 )
@@ -43,7 +43,14 @@ func (t *Table) Self() Cluster {
 }
 
 // Owns reports whether the table's cluster serves the paths of a route.
-func (t *Table) Owns(r Route) bool { return t.Confirmed && r.Cluster == t.Cluster }
+func (t *Table) Owns(r Route) bool { return t.Confirmed && r.Cluster == t.Cluster && !r.Pending() }
+
+// Awaits reports whether a route is pending, and the table's cluster is its target.
+func (t *Table) Awaits(r Route) bool { return r.Pending() && r.Cluster == t.Cluster }
+
+// Stores reports whether the table's cluster is responsible for a route's data: as its owner, or as
+// the source or target of its handoff.
+func (t *Table) Stores(r Route) bool { return t.Owns(r) || t.Awaits(r) || r.Source == t.Cluster }
 
 // Serves reports whether the table's cluster serves a path. A cluster whose table is nil serves all.
 func (t *Table) Serves(path string) bool { return t == nil || t.Owns(t.Routes.Find(path)) }
@@ -51,6 +58,11 @@ func (t *Table) Serves(path string) bool { return t == nil || t.Owns(t.Routes.Fi
 // ServesAll reports whether the table's cluster serves all paths at and below a prefix. t may be nil.
 func (t *Table) ServesAll(prefix string) bool {
 	return t == nil || t.Confirmed && !slices.ContainsFunc(t.Routes.Below(prefix), func(r Route) bool { return !t.Owns(r) })
+}
+
+// ServesRange reports whether the table's cluster serves all paths of a range.
+func (t *Table) ServesRange(r Range) bool {
+	return t.Confirmed && !slices.ContainsFunc(t.Routes.In(r), func(part Route) bool { return !t.Owns(part) })
 }
 
 // Validate returns what is wrong with the table, or nil. Whoever receives a table must validate it before using it.
@@ -76,7 +88,7 @@ func (t *Table) Validate() error {
 
 func (t *Table) bytes() (n int) {
 	for _, r := range t.Routes {
-		n += rowBytes + len(r.Prefix) + len(r.Cluster)
+		n += rowBytes + len(r.Prefix) + len(r.Cluster) + len(r.Source)
 	}
 	for _, c := range t.Clusters {
 		n += rowBytes + len(c.Name) + len(strings.Join(c.Addresses, ", "))

@@ -258,6 +258,19 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Number:       b.TransferRange.GetNumber(),
 			Digest:       b.TransferRange.GetDigest(),
 		}
+	case *lockstepv1.ClientFrame_AcceptRange:
+		return history.Command{
+			Kind:         history.CommandAcceptRange,
+			Session:      b.AcceptRange.GetHeader().GetSession(),
+			Sequence:     b.AcceptRange.GetHeader().GetSequence(),
+			AckedThrough: b.AcceptRange.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:  positionOf(b.AcceptRange.GetHeader().GetSeenThrough()),
+			Range:        rangeOf(b.AcceptRange.GetRange()),
+			Number:       b.AcceptRange.GetNumber(),
+			Digest:       b.AcceptRange.GetDigest(),
+			Recopies:     b.AcceptRange.GetRecopies(),
+			AllowLoss:    b.AcceptRange.GetAllowLoss(),
+		}
 	case *lockstepv1.ClientFrame_TakePermits:
 		return history.Command{
 			Kind:      history.CommandTakePermits,
@@ -713,6 +726,9 @@ func routeOf(m *lockstepv1.Route) history.Route {
 		Range:   rangeOf(m.GetRange()),
 		Cluster: m.GetCluster(),
 		Number:  m.GetNumber(),
+		Source:  m.GetSource(),
+		Digest:  m.GetDigest(),
+		Arrival: m.GetArrival(),
 	}
 }
 

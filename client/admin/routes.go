@@ -72,6 +72,8 @@ type RangeState struct {
 	Runs         uint64 `json:"runs,omitempty"`
 	FreeLimiters uint64 `json:"-"`
 	FreeRuns     uint64 `json:"-"`
+	// Recopies lets AcceptRange detect a CopyValues after the Digest was read.
+	Recopies uint64 `json:"-"`
 	// Page fits into one CopyValues, and More says that values follow it.
 	Page []CopiedValue `json:"-"`
 	More bool          `json:"-"`
@@ -180,6 +182,17 @@ func (a *Client) TransferRange(ctx context.Context, d Drain, digest uint64) erro
 	return a.changeRoutes(ctx, "transfer range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.TransferRange{Header: h, Number: d.Number, Digest: digest}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: m}}
+	})
+}
+
+// AcceptRange makes the target of a pending route serve it. state is the target's current summary of
+// the range. Its digest must match the route's, unless allowLoss asserts that no intact copy is left.
+func (a *Client) AcceptRange(ctx context.Context, r routes.Route, state RangeState, allowLoss bool) error {
+	return a.changeRoutes(ctx, "accept range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m := &lockstepv1.AcceptRange{
+			Header: h, Range: wireRange(&r.Range), Number: r.Number, Digest: state.Digest, Recopies: state.Recopies, AllowLoss: allowLoss,
+		}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcceptRange{AcceptRange: m}}
 	})
 }
 

@@ -418,6 +418,9 @@ func fromRoute(in *lockstepv1.Route) (out routes.Route) {
 	out.Range = fromRange(in.GetRange())
 	out.Cluster = in.GetCluster()
 	out.Number = in.GetNumber()
+	out.Source = in.GetSource()
+	out.Digest = in.GetDigest()
+	out.Arrival = in.GetArrival()
 	return out
 }
 
@@ -469,6 +472,9 @@ func toRoute(in *routes.Route) (out *lockstepv1.Route) {
 	out.Range = wireRange(&in.Range)
 	out.Cluster = in.Cluster
 	out.Number = in.Number
+	out.Source = in.Source
+	out.Digest = in.Digest
+	out.Arrival = in.Arrival
 	return out
 }
 
@@ -531,6 +537,7 @@ func rangeState(in *lockstepv1.RangeState) (out RangeState) {
 	out.Runs = in.GetRuns()
 	out.FreeLimiters = in.GetFreeLimiters()
 	out.FreeRuns = in.GetFreeRuns()
+	out.Recopies = in.GetRecopies()
 	if list := in.GetPage(); len(list) > 0 {
 		out.Page = make([]CopiedValue, len(list))
 		for i := range list {

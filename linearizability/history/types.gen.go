@@ -57,6 +57,8 @@ type Command struct {
 	For          time.Duration          `json:"for_ns,omitzero"`
 	Values       List[CopiedValue]      `json:"values,omitzero"`
 	Digest       uint64                 `json:"digest,omitzero,string"`
+	Recopies     uint64                 `json:"recopies,omitzero"`
+	AllowLoss    bool                   `json:"allow_loss,omitzero"`
 	Limits       List[RateLimit]        `json:"limits,omitzero"`
 	RequestID    string                 `json:"request_id,omitzero"`
 	Withdraw     bool                   `json:"withdraw,omitzero"`
@@ -133,21 +135,22 @@ const (
 	CommandDrain               CommandKind = 28
 	CommandCopyValues          CommandKind = 29
 	CommandTransferRange       CommandKind = 30
-	CommandTakePermits         CommandKind = 31
-	CommandResetLimiter        CommandKind = 32
-	CommandStartRun            CommandKind = 33
-	CommandFinishRun           CommandKind = 34
-	CommandDeleteRun           CommandKind = 35
-	CommandBindSession         CommandKind = 36
-	CommandGetSession          CommandKind = 37
-	CommandValidate            CommandKind = 38
-	CommandListLocks           CommandKind = 39
-	CommandListSessions        CommandKind = 40
-	CommandListWaiters         CommandKind = 41
-	CommandGetStatus           CommandKind = 42
-	CommandGetLock             CommandKind = 43
-	CommandGetRun              CommandKind = 44
-	CommandListRuns            CommandKind = 45
+	CommandAcceptRange         CommandKind = 31
+	CommandTakePermits         CommandKind = 32
+	CommandResetLimiter        CommandKind = 33
+	CommandStartRun            CommandKind = 34
+	CommandFinishRun           CommandKind = 35
+	CommandDeleteRun           CommandKind = 36
+	CommandBindSession         CommandKind = 37
+	CommandGetSession          CommandKind = 38
+	CommandValidate            CommandKind = 39
+	CommandListLocks           CommandKind = 40
+	CommandListSessions        CommandKind = 41
+	CommandListWaiters         CommandKind = 42
+	CommandGetStatus           CommandKind = 43
+	CommandGetLock             CommandKind = 44
+	CommandGetRun              CommandKind = 45
+	CommandListRuns            CommandKind = 46
 )
 
 var commandKindNames = names{
@@ -181,6 +184,7 @@ var commandKindNames = names{
 	CommandDrain:               "drain",
 	CommandCopyValues:          "copy-values",
 	CommandTransferRange:       "transfer-range",
+	CommandAcceptRange:         "accept-range",
 	CommandTakePermits:         "take-permits",
 	CommandResetLimiter:        "reset-limiter",
 	CommandStartRun:            "start-run",
@@ -487,6 +491,9 @@ type Route struct {
 	Range   Range  `json:"range,omitzero"`
 	Cluster string `json:"cluster,omitzero"`
 	Number  uint64 `json:"number,omitzero"`
+	Source  string `json:"source,omitzero"`
+	Digest  uint64 `json:"digest,omitzero,string"`
+	Arrival uint64 `json:"arrival,omitzero"`
 }
 
 // FederatedCluster is lockstep.v1.FederatedCluster, whose comments describe the fields.

@@ -69,6 +69,7 @@ func invalidCancel(c *history.Command) bool {
 
 func namesNoGrant(c *history.Command) bool  { return c.Owner == 0 || !validPath(c.Path) || c.Token == 0 }
 func invalidRevoke(c *history.Command) bool { return !validPath(c.Path) || c.Token == 0 }
+func invalidRange(c *history.Command) bool  { return !validRange(c.Range) }
 func invalidNumber(c *history.Command) bool { return c.Number == 0 }
 func invalidACL(c *history.Command) bool    { return !validACL(c.ACL) }
 

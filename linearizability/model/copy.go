@@ -32,6 +32,9 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 	if limit := s.limitForCopies(c.Values.Items()); limit != "" {
 		return s.exhausted(limit)
 	}
+	if s.table.awaits(c.Range, c.Number) {
+		s.table.recopies++
+	}
 	s.copies[c.Range] = c.Number
 	s.forgetCopies()
 	for _, v := range c.Values.Items() {
@@ -51,6 +54,9 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 // outdated reports whether the range of a copy has arrived or moved on, or whether a later copy has covered one of its paths.
 func (s *Service) outdated(c *history.Command) bool {
 	all := s.table.routes
+	if s.table.awaits(c.Range, c.Number) {
+		return slices.ContainsFunc(c.Values.Items(), func(v history.CopiedValue) bool { return !all.contains(c.Range, v.Path) })
+	}
 	for _, v := range c.Values.Items() {
 		if !all.contains(c.Range, v.Path) {
 			return true
@@ -62,7 +68,7 @@ func (s *Service) outdated(c *history.Command) bool {
 		}
 	}
 	return s.copies[c.Range] > c.Number ||
-		slices.ContainsFunc(all.in(c.Range), func(o Owner) bool { return s.table.owns(o) || o.Number > c.Number })
+		slices.ContainsFunc(all.in(c.Range), func(o Owner) bool { return s.table.stores(o) || o.Number > c.Number })
 }
 
 // forgetCopies forgets the numbers that all routes of their ranges have reached.

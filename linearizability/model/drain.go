@@ -68,9 +68,11 @@ func (s *Service) rejectUses(uses ...use) history.Result {
 			return r
 		case !t.confirmed:
 			return s.moving(retryHint)
+		case !t.serves(first):
+			return s.moving(movingHint)
 		case t.routes.of(u.path).spread:
 			return s.reject(history.ReasonSpread)
-		case owner != t.cluster, slotted && (namespaceOf(first) != namespaceOf(u.path) || Slot(first) != Slot(u.path)):
+		case !t.serves(u.path), slotted && (namespaceOf(first) != namespaceOf(u.path) || Slot(first) != Slot(u.path)):
 			return s.reject(history.ReasonCrossShard)
 		}
 	}
@@ -128,6 +130,17 @@ func (s *Service) transferRange(x *session, c *history.Command) history.Result {
 		return s.reject(history.ReasonRoutes)
 	}
 	next := s.table.clone()
-	next.routes.put(s.drain.of, Owner{s.drain.to, s.lastToken + 1})
+	next.routes.put(s.drain.of, Owner{Cluster: s.drain.to, Number: s.lastToken + 1, Source: next.cluster, Digest: c.Digest})
 	return s.putTable(x, s.drain.of.Path, next, 0 /* counter */)
+}
+
+// acceptRange serves a pending range. The leader has verified that the command describes the copy.
+func (s *Service) acceptRange(x *session, c *history.Command) history.Result {
+	t := s.table
+	if !t.awaits(c.Range, c.Number) || c.Recopies != t.recopies || c.Digest != t.routes.in(c.Range)[0].Digest && !c.AllowLoss {
+		return s.reject(history.ReasonRoutes)
+	}
+	next := t.clone()
+	next.routes.put(c.Range, Owner{Cluster: t.cluster, Number: s.lastToken + 1, Arrival: s.lastToken + 1})
+	return s.putTable(x, c.Range.Path, next, 0 /* counter */)
 }

@@ -27,6 +27,7 @@ var requests = map[history.CommandKind]struct {
 	history.CommandSpread:         {perform: (*Service).spread, invalid: invalidSpread, permission: history.Admin},
 	history.CommandDrain:          {perform: (*Service).keepDrain, invalid: invalidDrain, permission: history.Admin},
 	history.CommandCopyValues:     {perform: (*Service).copyValues, invalid: invalidCopy, permission: history.Admin},
+	history.CommandAcceptRange:    {perform: (*Service).acceptRange, invalid: invalidRange, permission: history.Admin},
 	history.CommandTransferRange:  {perform: (*Service).transferRange, invalid: invalidNumber, permission: history.Admin},
 }
 

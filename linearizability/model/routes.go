@@ -24,13 +24,21 @@ type division struct {
 type Owner struct {
 	Cluster string
 	Number  uint64
+	// Source and Digest are set while the route is pending.
+	Source string
+	Digest uint64
+	// Arrival is the number with which Cluster accepted the range.
+	Arrival uint64
 }
+
+// ServedBy reports whether the route leads to a cluster, and is not pending.
+func (o Owner) ServedBy(cluster string) bool { return o.Cluster == cluster && o.Source == "" }
 
 // RoutesOf returns the routes of a valid table.
 func RoutesOf(t history.RouteTable) Routes {
 	all := Routes{}
 	for _, r := range t.Routes.Items() {
-		all.put(r.Range, Owner{r.Cluster, r.Number})
+		all.put(r.Range, Owner{r.Cluster, r.Number, r.Source, r.Digest, r.Arrival})
 	}
 	return all
 }
@@ -90,8 +98,8 @@ func (d *division) highest() (number uint64) {
 	return number
 }
 
-// merge gives each slot the owner with the higher number. The side with the highest number says whether a namespace is spread.
-func (rs Routes) merge(others Routes) Routes {
+// Merge gives each slot the owner with the higher number. The side with the highest number says whether a namespace is spread.
+func (rs Routes) Merge(others Routes) Routes {
 	merged := maps.Clone(rs)
 	maps.Copy(merged, others)
 	for namespace := range merged {

@@ -13,6 +13,8 @@ type table struct {
 	confirmed           bool
 	clusters            map[string]history.FederatedCluster
 	routes              Routes
+	// recopies counts the copies into pending ranges.
+	recopies uint64
 }
 
 // A cluster's stage, modulo stages, is its state.
@@ -33,7 +35,24 @@ func (t *table) clone() *table {
 	return &next
 }
 
-func (t *table) owns(o Owner) bool { return t != nil && t.confirmed && o.Cluster == t.cluster }
+func (t *table) owns(o Owner) bool { return t != nil && t.confirmed && o.ServedBy(t.cluster) }
+
+// stores reports whether the cluster serves a route, or is on either side of its handoff.
+func (t *table) stores(o Owner) bool {
+	return t.owns(o) || o.Source == t.cluster || o.Source != "" && o.Cluster == t.cluster
+}
+
+// awaits reports whether exactly this range has a pending route to the cluster, with this number.
+func (t *table) awaits(r history.Range, number uint64) bool {
+	if !t.isConfirmed() || t.routes[r.Path] == nil || t.routes[r.Path].spread != (r.Slots != 0) {
+		return false
+	}
+	slots, end := t.routes[r.Path].slots, slotAfter(r)
+	o := slots[r.First]
+	extends := r.First > 0 && slots[r.First-1] == o || end < Slots && slots[end] == o
+	divided := slices.ContainsFunc(t.routes.in(r), func(other Owner) bool { return other != o })
+	return !extends && !divided && o.Source != "" && o.Cluster == t.cluster && o.Number == number
+}
 
 // serves reports whether the cluster serves a path. Without a table, it serves all.
 func (t *table) serves(path string) bool { return t == nil || t.owns(t.routes.Find(path)) }
@@ -89,7 +108,7 @@ func (s *Service) setClusters(x *session, c *history.Command) history.Result {
 	next.learn(c.Clusters.Items()...)
 	self, owner := next.clusters[next.cluster], false
 	for _, d := range next.routes {
-		owner = owner || slices.ContainsFunc(d.slots[:], next.owns)
+		owner = owner || slices.ContainsFunc(d.slots[:], next.stores)
 	}
 	if self.Epoch != s.table.clusters[next.cluster].Epoch || owner && self.Stage%stages == stageRemoved {
 		return s.reject(history.ReasonRoutes)
@@ -111,7 +130,7 @@ func (s *Service) setRoutes(x *session, c *history.Command) history.Result {
 	}
 	next, counter := old.clone(), max(s.lastToken, c.Table.Counter, told.routes.highest())
 	next.confirmed = true
-	next.routes = old.routes.merge(told.routes)
+	next.routes = old.routes.Merge(told.routes)
 	for namespace, d := range next.routes {
 		for slot, o := range d.slots {
 			switch before := old.routes.At(namespace, slot); {
@@ -173,4 +192,5 @@ func (s *Service) unconfirm(e history.Epoch) {
 	s.table.learn(history.FederatedCluster{Name: s.table.cluster, Epoch: e.FirstToken})
 	s.drain = drain{}
 	clear(s.copies)
+	s.table.recopies = 0
 }

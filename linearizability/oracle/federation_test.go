@@ -74,15 +74,23 @@ func (f *federation) forget(cluster string) {
 	f.value(history.OpReadValue, history.Value{})
 }
 
-// forgetCopy writes a value, and moves it to b with these events there. Then it reads no value.
-func (f *federation) forgetCopy(events ...history.Event) {
+// forgetInMove writes a value, moves it to b, and reads no value. A cluster loses its data before
+// the given step: 0 is the transfer, 1 is the acceptance, and 2 is the source learning of that.
+func (f *federation) forgetInMove(cluster string, step int) {
 	f.value(history.OpSetValue, history.Value{Data: "v", Version: 6})
-	for _, e := range events {
-		f.in("b", e)
+	f.in("b", history.Entry{Commands: []history.Command{{Kind: history.CommandCopyValues, Number: 7}}})
+	entry := func(kind history.CommandKind, source string, number uint64) history.Entry {
+		all := history.ListOf(history.Route{Range: history.Range{Path: "/"}, Cluster: "b", Number: number, Source: source})
+		return history.Entry{Commands: []history.Command{{Kind: kind, Number: 7}}, Table: history.RouteTable{Confirmed: true, Routes: all}}
 	}
-	given := history.RouteTable{Confirmed: true, Routes: history.ListOf(history.Route{Range: history.Range{Path: "/"}, Cluster: "b"})}
-	f.in("a", history.Entry{Commands: []history.Command{{Kind: history.CommandTransferRange, Number: 7}}, Table: given})
-	f.routes("b", "b")
+	events := []history.In{
+		{Cluster: "a", Event: entry(history.CommandTransferRange, "a", 8)},
+		{Cluster: "b", Event: entry(history.CommandAcceptRange, "", 9)},
+		{Cluster: "a", Event: entry(history.CommandSetRoutes, "", 9)},
+	}
+	for _, e := range slices.Insert(events, step, history.In{Cluster: cluster, Event: history.Loss{}}) {
+		f.recorder.Record(e)
+	}
 	f.value(history.OpReadValue, history.Value{})
 }
 
@@ -97,7 +105,6 @@ func (f *federation) skip(step history.WatchStep) {
 
 func TestOraclesJudgeAcrossClusters(t *testing.T) {
 	settled := history.Phase{Name: history.PhaseSettled}
-	page := history.Entry{Commands: []history.Command{{Kind: history.CommandCopyValues, Number: 7}}}
 	for _, c := range []struct {
 		name, oracle, says string
 		happens            func(f *federation)
@@ -116,9 +123,11 @@ func TestOraclesJudgeAcrossClusters(t *testing.T) {
 		{"another's loss excuses no holder", "exclusion", "both consider", func(f *federation) { f.in("b", history.Loss{}); f.overlap() }},
 		{"a lost value", "linearizability", "", func(f *federation) { f.forget("a") }},
 		{"another's loss excuses no value", "linearizability", "reads no value", func(f *federation) { f.forget("b") }},
-		{"a lost copy", "linearizability", "", func(f *federation) { f.forgetCopy(page, history.Loss{}) }},
-		{"a loss before the last page", "linearizability", "reads no value", func(f *federation) { f.forgetCopy(page, history.Loss{}, page) }},
-		{"a move excuses no value", "linearizability", "reads no value", func(f *federation) { f.forgetCopy(page) }},
+		{"target restored before the transfer", "linearizability", "reads no value", func(f *federation) { f.forgetInMove("b", 0) }},
+		{"target restored before accepting", "linearizability", "reads no value", func(f *federation) { f.forgetInMove("b", 1) }},
+		{"target restored after accepting", "linearizability", "", func(f *federation) { f.forgetInMove("b", 2) }},
+		{"source restored before the acceptance", "linearizability", "", func(f *federation) { f.forgetInMove("a", 1) }},
+		{"source restored after the acceptance", "linearizability", "reads no value", func(f *federation) { f.forgetInMove("a", 2) }},
 		{"a version falls after a loss", "linearizability", "version 3", func(f *federation) {
 			f.forget("a")
 			f.value(history.OpSetValue, history.Value{Data: "w", Version: 3})

@@ -31,12 +31,12 @@ func (o owners) follow(l history.Line) {
 	}
 }
 
-func (o owners) serves(cluster, path string) bool { return o[cluster].Find(path).Cluster == cluster }
+func (o owners) serves(cluster, path string) bool { return o[cluster].Find(path).ServedBy(cluster) }
 
 // ofSlot returns the clusters that serve a slot of a namespace.
 func (o owners) ofSlot(namespace string, slot int) (names []string) {
 	for name, all := range o {
-		if all.At(namespace, slot).Cluster == name {
+		if all.At(namespace, slot).ServedBy(name) {
 			names = append(names, name)
 		}
 	}

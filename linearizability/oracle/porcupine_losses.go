@@ -8,14 +8,21 @@ import (
 	"lockstep/linearizability/model"
 )
 
-// loss is an event at which a cluster has lost its data, or is given a range whose copied values it has lost. It has the clusters that
-// went on serving.
+// loss is an event at which a cluster has lost its data.
 type loss struct {
-	seq    uint64
+	seq     uint64
+	cluster string
+	// others has the clusters that kept serving, and newest the merge of all earlier tables.
 	others owners
+	newest model.Routes
 }
 
+// affects reports whether a path may lose data. Until the target of a move accepts the range, the
+// source is responsible for it.
 func (l loss) affects(path string) bool {
+	if source := l.newest.Find(path).Source; source != "" {
+		return source == l.cluster
+	}
 	return len(l.others.ofSlot(namespaceOf(path), model.Slot(path))) == 0
 }
 
@@ -30,44 +37,22 @@ func lossesBetween(losses []loss, path string, from, to uint64) (n int) {
 }
 
 func lossesOf(log *history.Log) (all []loss) {
-	serving, moves := owners{}, copies{}
+	serving, newest := owners{}, model.Routes{}
 	for _, l := range log.Lines {
 		serving.follow(l)
-		if givesLost := moves.follow(l); givesLost || l.Kind() == history.KindLoss {
-			all = append(all, loss{l.Seq, maps.Clone(serving)})
+		switch e := l.Event.(type) {
+		case history.Entry:
+			if e.Table.Confirmed {
+				newest = newest.Merge(serving[l.Cluster])
+			}
+		case history.Loss:
+			all = append(all, loss{l.Seq, l.Cluster, maps.Clone(serving), newest})
 		}
 	}
 	return all
 }
 
-// copies has the copy of each move, by the number of its drain.
-type copies map[uint64]copied
-
-type copied struct {
-	target string
-	// lost is set if the target has lost its data after the last page. A mover that goes on copying must notice an earlier loss.
-	lost bool
-}
-
-// follow processes one event, and reports whether it gives away a range whose copy is lost.
-func (all copies) follow(l history.Line) (givesLost bool) {
-	switch e := l.Event.(type) {
-	case history.Loss:
-		for number, c := range all {
-			all[number] = copied{c.target, c.lost || c.target == l.Cluster}
-		}
-	case history.Entry:
-		for _, c := range e.Commands {
-			if c.Kind == history.CommandCopyValues {
-				all[c.Number] = copied{target: l.Cluster}
-			}
-			givesLost = givesLost || c.Kind == history.CommandTransferRange && all[c.Number].lost
-		}
-	}
-	return givesLost
-}
-
-// withLosses lets a register forget its value at each loss during which no other cluster served its path.
+// withLosses lets a register forget its value at each loss that affects its path.
 func withLosses(register object, path string, losses []loss) object {
 	const actor = "the service"
 	for _, l := range losses {

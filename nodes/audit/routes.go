@@ -31,8 +31,15 @@ func routeChanges(c *routes.Change) string {
 	}
 	for _, r := range c.After.Routes {
 		if !slices.Equal(before.Routes.In(r.Range), routes.Routes{r}) || r.Slots != 0 && !before.Routes.IsSpread(r.Prefix) {
-			news = append(news, fmt.Sprintf("%v belongs to %s", r.Range, r.Cluster))
+			news = append(news, describeRoute(r))
 		}
 	}
 	return strings.Join(news, "; ")
+}
+
+func describeRoute(r routes.Route) string {
+	if r.Pending() {
+		return fmt.Sprintf("%v is moving from %s to %s", r.Range, r.Source, r.Cluster)
+	}
+	return fmt.Sprintf("%v belongs to %s", r.Range, r.Cluster)
 }

@@ -517,6 +517,9 @@ func toRoute(in *routes.Route) (out *lockstepv1.Route) {
 	out.Range = toRange(&in.Range)
 	out.Cluster = in.Cluster
 	out.Number = in.Number
+	out.Source = in.Source
+	out.Digest = in.Digest
+	out.Arrival = in.Arrival
 	return out
 }
 
@@ -622,6 +625,7 @@ func RangeSummary(in *engine.RangeSummary) (out *lockstepv1.RangeState) {
 	out.Runs = in.Runs
 	out.FreeLimiters = in.FreeLimiters
 	out.FreeRuns = in.FreeRuns
+	out.Recopies = in.Recopies
 	return out
 }
 
@@ -1196,6 +1200,9 @@ func fromRoute(in *lockstepv1.Route) (out routes.Route) {
 	out.Range = FromRange(in.GetRange())
 	out.Cluster = in.GetCluster()
 	out.Number = in.GetNumber()
+	out.Source = in.GetSource()
+	out.Digest = in.GetDigest()
+	out.Arrival = in.GetArrival()
 	return out
 }
 
@@ -1335,6 +1342,21 @@ func fromCopyValues(in *lockstepv1.CopyValues) (out *engine.CopyValues) {
 	return out
 }
 
+// fromAcceptRange translates *lockstepv1.AcceptRange to *engine.AcceptRange.
+func fromAcceptRange(in *lockstepv1.AcceptRange) (out *engine.AcceptRange) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.AcceptRange)
+	out.Request = fromHeader(in.GetHeader())
+	out.Range = FromRange(in.GetRange())
+	out.Number = engine.Token(in.GetNumber())
+	out.Digest = in.GetDigest()
+	out.Recopies = in.GetRecopies()
+	out.AllowLoss = in.GetAllowLoss()
+	return out
+}
+
 // Command translates a request that the log decides. It returns nil for other requests.
 func Command(f *lockstepv1.ClientFrame) engine.Command {
 	switch body := f.GetBody().(type) {
@@ -1394,6 +1416,8 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromFinishRun(body.FinishRun)
 	case *lockstepv1.ClientFrame_DeleteRun:
 		return fromDeleteRun(body.DeleteRun)
+	case *lockstepv1.ClientFrame_AcceptRange:
+		return fromAcceptRange(body.AcceptRange)
 	}
 	return nil
 }

@@ -98,10 +98,16 @@ func pageOfValues(view *engine.View, r routes.Range, after engine.RecordKey) *lo
 }
 
 // transferRange proposes a TransferRange if its range is idle, and has the values that the target has.
-func transferRange(q *request) {
+func transferRange(q *request) { proposeUnless(q, (*engine.View).RejectGive) }
+
+// acceptRange proposes an AcceptRange if it has the digest of this cluster's copy.
+func acceptRange(q *request) { proposeUnless(q, (*engine.View).RejectAccept) }
+
+// proposeUnless proposes a command after a check that is too slow to run in a log entry.
+func proposeUnless[C engine.Command](q *request, reject func(*engine.View, C) *engine.Rejected) {
 	q.runAsync(func() {
 		defer q.recoverPanic()
-		if rejected := q.server.replica.View().RejectGive(q.command.(*engine.TransferRange)); rejected != nil {
+		if rejected := reject(q.server.replica.View(), q.command.(C)); rejected != nil {
 			q.reject(rejected)
 			return
 		}

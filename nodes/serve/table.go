@@ -84,6 +84,7 @@ var table = map[protoreflect.Name]*row{
 	"drain":          {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
 	"copy_values":    {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
 	"transfer_range": {who: operatorsOnly, consistency: inLog, cost: ordinary, response: transferRange},
+	"accept_range":   {who: operatorsOnly, consistency: inLog, cost: ordinary, response: acceptRange},
 }
 
 func checkOpening(f *lockstepv1.ClientFrame) string {

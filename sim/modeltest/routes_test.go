@@ -37,10 +37,12 @@ func (w *world) move(r engine.Request) engine.Command {
 		return &engine.SetClusters{Request: r, Federation: name, Clusters: routes.Clusters{w.news(table)}}
 	case n < 6 || !table.Confirmed && w.chance(2):
 		return &engine.SetRoutes{Request: r, Table: w.otherTable(*table, name), Confirm: table.Confirmed == w.chance(8)}
+	case slices.ContainsFunc(table.Routes, table.Awaits) && w.chance(2):
+		return w.finishHandoff(r, table)
 	case n < 8:
 		return &engine.Spread{Request: r, Path: pick(w, "/s", "/s", "/a", "/b", pick(w, "/", "/redis", "/a/b"))}
 	case n < 12:
-		return w.copyValues(r, table)
+		return w.copyValues(&engine.CopyValues{Request: r, Range: w.someRange(table), Number: w.recentToken()}, table)
 	case n < 13 || n < 17 && d.Number != 0:
 		return &engine.TransferRange{Request: r, Number: pick(w, d.Number, d.Number, d.Number, w.recentToken())}
 	case d.Number == 0 || w.chance(3):
@@ -48,6 +50,22 @@ func (w *world) move(r engine.Request) engine.Command {
 	}
 	length := pick(w, 0, time.Second, 5*time.Second, time.Minute, time.Minute, time.Minute+1)
 	return &engine.Drain{Request: r, Range: d.Range, To: d.To, Number: d.Number, For: length}
+}
+
+// finishHandoff copies or accepts a pending range.
+func (w *world) finishHandoff(r engine.Request, table *routes.Table) engine.Command {
+	route := table.Routes[slices.IndexFunc(table.Routes, table.Awaits)]
+	number := engine.Token(route.Number)
+	if w.chance(8) {
+		route.Range, number = w.someRange(table), pick(w, number, w.recentToken())
+	}
+	if w.chance(3) {
+		return w.copyValues(&engine.CopyValues{Request: r, Range: route.Range, Number: number}, table)
+	}
+	recopies := w.engine().View().Summarize(route.Range).Recopies
+	return &engine.AcceptRange{
+		Request: r, Range: route.Range, Number: number, Digest: w.rng.Uint64N(2), Recopies: pick(w, recopies, 0), AllowLoss: w.chance(3),
+	}
 }
 
 func (w *world) recentToken() engine.Token {
@@ -83,7 +101,9 @@ func (w *world) otherTable(table routes.Table, federation string) routes.Table {
 	if len(table.Routes) == 0 || w.chance(6) {
 		table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: owner(), Number: pick(w, 0, uint64(w.recentToken()))}}
 	}
-	table.Routes = table.Routes.With(routes.Route{Range: w.someRange(&table), Cluster: owner(), Number: uint64(w.recentToken())})
+	table.Routes = table.Routes.With(routes.Route{
+		Range: w.someRange(&table), Cluster: owner(), Number: uint64(w.recentToken()), Source: pick(w, "", "b"),
+	})
 	if w.chance(8) {
 		table.Clusters = table.Clusters.Merge(w.news(&table))
 	}
@@ -93,8 +113,7 @@ func (w *world) otherTable(table routes.Table, federation string) routes.Table {
 	return table
 }
 
-func (w *world) copyValues(r engine.Request, table *routes.Table) engine.Command {
-	c := &engine.CopyValues{Request: r, Range: w.someRange(table), Number: w.recentToken()}
+func (w *world) copyValues(c *engine.CopyValues, table *routes.Table) engine.Command {
 	for _, path := range slices.Sorted(slices.Values(w.paths)) {
 		if table.Routes.Contains(c.Range, path) && w.chance(2) || w.chance(60) {
 			v := engine.CopiedValue{Path: path, Data: pick(w, "", "a", "bbb"), Principal: w.principalOf(pick(w, w.people...))}
@@ -131,8 +150,9 @@ func TestProp_ModelKnowsTheSameRoutes(t *testing.T) {
 		"acquire acquire-lease change-keys":                                     "moved moving cross-shard spread",
 		"set-value revoke spread":                                               "moved moving",
 		"init-routes set-clusters set-routes spread copy-values transfer-range": "done routes",
-		"copy-values": "resource-exhausted invalid",
-		"drain":       "drained routes invalid forbidden",
+		"copy-values":  "resource-exhausted invalid",
+		"accept-range": "done routes",
+		"drain":        "drained routes invalid forbidden",
 	} {
 		for command := range strings.FieldsSeq(commands) {
 			for response := range strings.FieldsSeq(responses) {

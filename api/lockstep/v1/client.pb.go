@@ -1272,6 +1272,7 @@ type ClientFrame struct {
 	//	*ClientFrame_Drain
 	//	*ClientFrame_CopyValues
 	//	*ClientFrame_TransferRange
+	//	*ClientFrame_AcceptRange
 	//	*ClientFrame_TakePermits
 	//	*ClientFrame_ResetLimiter
 	//	*ClientFrame_GetRun
@@ -1749,6 +1750,15 @@ func (x *ClientFrame) GetTransferRange() *TransferRange {
 	return nil
 }
 
+func (x *ClientFrame) GetAcceptRange() *AcceptRange {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_AcceptRange); ok {
+			return x.AcceptRange
+		}
+	}
+	return nil
+}
+
 func (x *ClientFrame) GetTakePermits() *TakePermits {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_TakePermits); ok {
@@ -2000,6 +2010,10 @@ type ClientFrame_TransferRange struct {
 	TransferRange *TransferRange `protobuf:"bytes,138,opt,name=transfer_range,json=transferRange,proto3,oneof"`
 }
 
+type ClientFrame_AcceptRange struct {
+	AcceptRange *AcceptRange `protobuf:"bytes,139,opt,name=accept_range,json=acceptRange,proto3,oneof"`
+}
+
 type ClientFrame_TakePermits struct {
 	TakePermits *TakePermits `protobuf:"bytes,140,opt,name=take_permits,json=takePermits,proto3,oneof"`
 }
@@ -2119,6 +2133,8 @@ func (*ClientFrame_Drain) isClientFrame_Body() {}
 func (*ClientFrame_CopyValues) isClientFrame_Body() {}
 
 func (*ClientFrame_TransferRange) isClientFrame_Body() {}
+
+func (*ClientFrame_AcceptRange) isClientFrame_Body() {}
 
 func (*ClientFrame_TakePermits) isClientFrame_Body() {}
 
@@ -13301,6 +13317,50 @@ func (x *TransferRangeResponse) GetDone() *Done {
 	return nil
 }
 
+type AcceptRangeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcceptRangeResponse) Reset() {
+	*x = AcceptRangeResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcceptRangeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcceptRangeResponse) ProtoMessage() {}
+
+func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcceptRangeResponse.ProtoReflect.Descriptor instead.
+func (*AcceptRangeResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+}
+
+func (x *AcceptRangeResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
 // GetRoutes returns the cluster's table. All other requests below are for operators; docs/protocol.md gives their order.
 type GetRoutes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13311,7 +13371,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13323,7 +13383,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13336,7 +13396,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -13358,7 +13418,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13370,7 +13430,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13383,7 +13443,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13412,7 +13472,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13424,7 +13484,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13437,7 +13497,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -13477,7 +13537,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13489,7 +13549,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13502,7 +13562,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -13560,17 +13620,19 @@ type RangeState struct {
 	More bool           `protobuf:"varint,11,opt,name=more,proto3" json:"more,omitempty"`
 	// Part of the summary: the range's rate limiters and run records, and the cluster's free capacity
 	// for them. The digest covers run records, but not limiters.
-	Limiters      uint64 `protobuf:"varint,12,opt,name=limiters,proto3" json:"limiters,omitempty"`
-	Runs          uint64 `protobuf:"varint,13,opt,name=runs,proto3" json:"runs,omitempty"`
-	FreeLimiters  uint64 `protobuf:"varint,14,opt,name=free_limiters,json=freeLimiters,proto3" json:"free_limiters,omitempty"`
-	FreeRuns      uint64 `protobuf:"varint,15,opt,name=free_runs,json=freeRuns,proto3" json:"free_runs,omitempty"`
+	Limiters     uint64 `protobuf:"varint,12,opt,name=limiters,proto3" json:"limiters,omitempty"`
+	Runs         uint64 `protobuf:"varint,13,opt,name=runs,proto3" json:"runs,omitempty"`
+	FreeLimiters uint64 `protobuf:"varint,14,opt,name=free_limiters,json=freeLimiters,proto3" json:"free_limiters,omitempty"`
+	FreeRuns     uint64 `protobuf:"varint,15,opt,name=free_runs,json=freeRuns,proto3" json:"free_runs,omitempty"`
+	// Part of the summary: how many CopyValues the cluster has applied to pending ranges.
+	Recopies      uint64 `protobuf:"varint,20,opt,name=recopies,proto3" json:"recopies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13582,7 +13644,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13595,7 +13657,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -13703,6 +13765,13 @@ func (x *RangeState) GetFreeRuns() uint64 {
 	return 0
 }
 
+func (x *RangeState) GetRecopies() uint64 {
+	if x != nil {
+		return x.Recopies
+	}
+	return 0
+}
+
 // InitRoutes makes the cluster the first one of a federation, and the owner of all paths.
 type InitRoutes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13714,7 +13783,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13726,7 +13795,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13739,7 +13808,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -13768,7 +13837,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13780,7 +13849,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13793,7 +13862,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -13830,7 +13899,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13842,7 +13911,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13855,7 +13924,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -13890,7 +13959,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13902,7 +13971,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13915,7 +13984,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -13948,7 +14017,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13960,7 +14029,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13973,7 +14042,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -14021,7 +14090,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14033,7 +14102,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14046,7 +14115,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -14078,7 +14147,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14090,7 +14159,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14103,7 +14172,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -14135,6 +14204,7 @@ func (x *CopyValues) GetValues() []*CopiedValue {
 }
 
 // TransferRange routes the range of a drain to its target, if the range is idle and its values have this digest.
+// The route is pending until the target accepts it.
 type TransferRange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -14146,7 +14216,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14158,7 +14228,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14171,7 +14241,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -14195,6 +14265,94 @@ func (x *TransferRange) GetDigest() uint64 {
 	return 0
 }
 
+// AcceptRange makes the target of a pending route serve it, if its copy has the route's digest.
+type AcceptRange struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	// The range and number of the pending route.
+	Range  *Range `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
+	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// From the target's current RangeState.
+	Digest   uint64 `protobuf:"fixed64,4,opt,name=digest,proto3" json:"digest,omitempty"`
+	Recopies uint64 `protobuf:"varint,5,opt,name=recopies,proto3" json:"recopies,omitempty"`
+	// Accepts a copy with a different digest. It asserts that the source has lost its copy too.
+	AllowLoss     bool `protobuf:"varint,6,opt,name=allow_loss,json=allowLoss,proto3" json:"allow_loss,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcceptRange) Reset() {
+	*x = AcceptRange{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcceptRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcceptRange) ProtoMessage() {}
+
+func (x *AcceptRange) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcceptRange.ProtoReflect.Descriptor instead.
+func (*AcceptRange) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+}
+
+func (x *AcceptRange) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *AcceptRange) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *AcceptRange) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *AcceptRange) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
+func (x *AcceptRange) GetRecopies() uint64 {
+	if x != nil {
+		return x.Recopies
+	}
+	return 0
+}
+
+func (x *AcceptRange) GetAllowLoss() bool {
+	if x != nil {
+		return x.AllowLoss
+	}
+	return false
+}
+
 type OpenSession_Outer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -14205,7 +14363,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14217,7 +14375,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14268,7 +14426,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14280,7 +14438,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14357,7 +14515,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14369,7 +14527,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14419,7 +14577,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14431,7 +14589,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14482,7 +14640,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14494,7 +14652,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14608,7 +14766,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\rR\x04load\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\xe6\x18\n" +
+	"federation\"\xa6\x19\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -14671,6 +14829,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vcopy_values\x18\x89\x01 \x01(\v2\x17.lockstep.v1.CopyValuesH\x00R\n" +
 	"copyValues\x12D\n" +
 	"\x0etransfer_range\x18\x8a\x01 \x01(\v2\x1a.lockstep.v1.TransferRangeH\x00R\rtransferRange\x12>\n" +
+	"\faccept_range\x18\x8b\x01 \x01(\v2\x18.lockstep.v1.AcceptRangeH\x00R\vacceptRange\x12>\n" +
 	"\ftake_permits\x18\x8c\x01 \x01(\v2\x18.lockstep.v1.TakePermitsH\x00R\vtakePermits\x12A\n" +
 	"\rreset_limiter\x18\x8d\x01 \x01(\v2\x19.lockstep.v1.ResetLimiterH\x00R\fresetLimiter\x12/\n" +
 	"\aget_run\x18\x96\x01 \x01(\v2\x13.lockstep.v1.GetRunH\x00R\x06getRun\x125\n" +
@@ -15570,6 +15729,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x12CopyValuesResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\">\n" +
 	"\x15TransferRangeResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"<\n" +
+	"\x13AcceptRangeResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"G\n" +
 	"\tGetRoutes\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"j\n" +
@@ -15586,7 +15747,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\tR\x05after\x126\n" +
 	"\n" +
 	"after_kind\x18\x04 \x01(\x0e2\x17.lockstep.v1.RecordKindR\tafterKind\x12\x19\n" +
-	"\bafter_id\x18\x05 \x01(\tR\aafterId\"\xc5\x03\n" +
+	"\bafter_id\x18\x05 \x01(\tR\aafterId\"\xe1\x03\n" +
 	"\n" +
 	"RangeState\x12\x16\n" +
 	"\x06served\x18\x01 \x01(\bR\x06served\x12\x14\n" +
@@ -15606,7 +15767,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\blimiters\x18\f \x01(\x04R\blimiters\x12\x12\n" +
 	"\x04runs\x18\r \x01(\x04R\x04runs\x12#\n" +
 	"\rfree_limiters\x18\x0e \x01(\x04R\ffreeLimiters\x12\x1b\n" +
-	"\tfree_runs\x18\x0f \x01(\x04R\bfreeRuns\"`\n" +
+	"\tfree_runs\x18\x0f \x01(\x04R\bfreeRuns\x12\x1a\n" +
+	"\brecopies\x18\x14 \x01(\x04R\brecopies\"`\n" +
 	"\n" +
 	"InitRoutes\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x1e\n" +
@@ -15644,7 +15806,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rTransferRange\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
-	"\x06digest\x18\x03 \x01(\x06R\x06digest*X\n" +
+	"\x06digest\x18\x03 \x01(\x06R\x06digest\"\xd6\x01\n" +
+	"\vAcceptRange\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12(\n" +
+	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x16\n" +
+	"\x06digest\x18\x04 \x01(\x06R\x06digest\x12\x1a\n" +
+	"\brecopies\x18\x05 \x01(\x04R\brecopies\x12\x1d\n" +
+	"\n" +
+	"allow_loss\x18\x06 \x01(\bR\tallowLoss*X\n" +
 	"\x05Alone\x12\x15\n" +
 	"\x11ALONE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eALONE_STARTING\x10\x01\x12\x11\n" +
@@ -15681,7 +15851,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x129\n" +
-	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xdd\b\n" +
+	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xa8\t\n" +
 	"\x0eClusterService\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
 	"\n" +
@@ -15700,7 +15870,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05Drain\x12\x12.lockstep.v1.Drain\x1a\x1a.lockstep.v1.DrainResponse\x12F\n" +
 	"\n" +
 	"CopyValues\x12\x17.lockstep.v1.CopyValues\x1a\x1f.lockstep.v1.CopyValuesResponse\x12O\n" +
-	"\rTransferRange\x12\x1a.lockstep.v1.TransferRange\x1a\".lockstep.v1.TransferRangeResponse\x12@\n" +
+	"\rTransferRange\x12\x1a.lockstep.v1.TransferRange\x1a\".lockstep.v1.TransferRangeResponse\x12I\n" +
+	"\vAcceptRange\x12\x18.lockstep.v1.AcceptRange\x1a .lockstep.v1.AcceptRangeResponse\x12@\n" +
 	"\x06Backup\x12\x1a.lockstep.v1.BackupRequest\x1a\x18.lockstep.v1.BackupFrame0\x01B%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
@@ -15716,7 +15887,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 176)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 178)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                     // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                // 1: lockstep.v1.Hello.Kind
@@ -15885,62 +16056,64 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*DrainResponse)(nil),          // 164: lockstep.v1.DrainResponse
 	(*CopyValuesResponse)(nil),     // 165: lockstep.v1.CopyValuesResponse
 	(*TransferRangeResponse)(nil),  // 166: lockstep.v1.TransferRangeResponse
-	(*GetRoutes)(nil),              // 167: lockstep.v1.GetRoutes
-	(*Routes)(nil),                 // 168: lockstep.v1.Routes
-	(*Draining)(nil),               // 169: lockstep.v1.Draining
-	(*GetRange)(nil),               // 170: lockstep.v1.GetRange
-	(*RangeState)(nil),             // 171: lockstep.v1.RangeState
-	(*InitRoutes)(nil),             // 172: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),            // 173: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),              // 174: lockstep.v1.SetRoutes
-	(*Spread)(nil),                 // 175: lockstep.v1.Spread
-	(*Drain)(nil),                  // 176: lockstep.v1.Drain
-	(*Drained)(nil),                // 177: lockstep.v1.Drained
-	(*CopyValues)(nil),             // 178: lockstep.v1.CopyValues
-	(*TransferRange)(nil),          // 179: lockstep.v1.TransferRange
-	(*OpenSession_Outer)(nil),      // 180: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),     // 181: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),    // 182: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),           // 183: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),        // 184: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                 // 185: lockstep.v1.Member
-	(*Problem)(nil),                // 186: lockstep.v1.Problem
-	(*TakePermits)(nil),            // 187: lockstep.v1.TakePermits
-	(*ResetLimiter)(nil),           // 188: lockstep.v1.ResetLimiter
-	(*GetRun)(nil),                 // 189: lockstep.v1.GetRun
-	(*StartRun)(nil),               // 190: lockstep.v1.StartRun
-	(*FinishRun)(nil),              // 191: lockstep.v1.FinishRun
-	(*ListRuns)(nil),               // 192: lockstep.v1.ListRuns
-	(*DeleteRun)(nil),              // 193: lockstep.v1.DeleteRun
-	(*Rejection)(nil),              // 194: lockstep.v1.Rejection
-	(*RateDecision)(nil),           // 195: lockstep.v1.RateDecision
-	(*GetRunResponse)(nil),         // 196: lockstep.v1.GetRunResponse
-	(*StartRunResponse)(nil),       // 197: lockstep.v1.StartRunResponse
-	(*FinishRunResponse)(nil),      // 198: lockstep.v1.FinishRunResponse
-	(*ListRunsResponse)(nil),       // 199: lockstep.v1.ListRunsResponse
-	(*Position)(nil),               // 200: lockstep.v1.Position
-	(Mode)(0),                      // 201: lockstep.v1.Mode
-	(*LockRequest)(nil),            // 202: lockstep.v1.LockRequest
-	(*Grant)(nil),                  // 203: lockstep.v1.Grant
-	(KeyAction)(0),                 // 204: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),            // 205: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                 // 206: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),            // 207: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),             // 208: lockstep.v1.RouteTable
-	(*Event)(nil),                  // 209: lockstep.v1.Event
-	(*Consistency)(nil),            // 210: lockstep.v1.Consistency
-	(*Lock)(nil),                   // 211: lockstep.v1.Lock
-	(*ReadInfo)(nil),               // 212: lockstep.v1.ReadInfo
-	(Policy)(0),                    // 213: lockstep.v1.Policy
-	(DeadlockScheme)(0),            // 214: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                  // 215: lockstep.v1.Rules
-	(*Deadlock)(nil),               // 216: lockstep.v1.Deadlock
-	(*LockDelay)(nil),              // 217: lockstep.v1.LockDelay
-	(*Attempts)(nil),               // 218: lockstep.v1.Attempts
-	(*Range)(nil),                  // 219: lockstep.v1.Range
-	(RecordKind)(0),                // 220: lockstep.v1.RecordKind
-	(*CopiedValue)(nil),            // 221: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),       // 222: lockstep.v1.FederatedCluster
+	(*AcceptRangeResponse)(nil),    // 167: lockstep.v1.AcceptRangeResponse
+	(*GetRoutes)(nil),              // 168: lockstep.v1.GetRoutes
+	(*Routes)(nil),                 // 169: lockstep.v1.Routes
+	(*Draining)(nil),               // 170: lockstep.v1.Draining
+	(*GetRange)(nil),               // 171: lockstep.v1.GetRange
+	(*RangeState)(nil),             // 172: lockstep.v1.RangeState
+	(*InitRoutes)(nil),             // 173: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),            // 174: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),              // 175: lockstep.v1.SetRoutes
+	(*Spread)(nil),                 // 176: lockstep.v1.Spread
+	(*Drain)(nil),                  // 177: lockstep.v1.Drain
+	(*Drained)(nil),                // 178: lockstep.v1.Drained
+	(*CopyValues)(nil),             // 179: lockstep.v1.CopyValues
+	(*TransferRange)(nil),          // 180: lockstep.v1.TransferRange
+	(*AcceptRange)(nil),            // 181: lockstep.v1.AcceptRange
+	(*OpenSession_Outer)(nil),      // 182: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),     // 183: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),    // 184: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),           // 185: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),        // 186: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                 // 187: lockstep.v1.Member
+	(*Problem)(nil),                // 188: lockstep.v1.Problem
+	(*TakePermits)(nil),            // 189: lockstep.v1.TakePermits
+	(*ResetLimiter)(nil),           // 190: lockstep.v1.ResetLimiter
+	(*GetRun)(nil),                 // 191: lockstep.v1.GetRun
+	(*StartRun)(nil),               // 192: lockstep.v1.StartRun
+	(*FinishRun)(nil),              // 193: lockstep.v1.FinishRun
+	(*ListRuns)(nil),               // 194: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),              // 195: lockstep.v1.DeleteRun
+	(*Rejection)(nil),              // 196: lockstep.v1.Rejection
+	(*RateDecision)(nil),           // 197: lockstep.v1.RateDecision
+	(*GetRunResponse)(nil),         // 198: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),       // 199: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),      // 200: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),       // 201: lockstep.v1.ListRunsResponse
+	(*Position)(nil),               // 202: lockstep.v1.Position
+	(Mode)(0),                      // 203: lockstep.v1.Mode
+	(*LockRequest)(nil),            // 204: lockstep.v1.LockRequest
+	(*Grant)(nil),                  // 205: lockstep.v1.Grant
+	(KeyAction)(0),                 // 206: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),            // 207: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                 // 208: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),            // 209: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),             // 210: lockstep.v1.RouteTable
+	(*Event)(nil),                  // 211: lockstep.v1.Event
+	(*Consistency)(nil),            // 212: lockstep.v1.Consistency
+	(*Lock)(nil),                   // 213: lockstep.v1.Lock
+	(*ReadInfo)(nil),               // 214: lockstep.v1.ReadInfo
+	(Policy)(0),                    // 215: lockstep.v1.Policy
+	(DeadlockScheme)(0),            // 216: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                  // 217: lockstep.v1.Rules
+	(*Deadlock)(nil),               // 218: lockstep.v1.Deadlock
+	(*LockDelay)(nil),              // 219: lockstep.v1.LockDelay
+	(*Attempts)(nil),               // 220: lockstep.v1.Attempts
+	(*Range)(nil),                  // 221: lockstep.v1.Range
+	(RecordKind)(0),                // 222: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),            // 223: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),       // 224: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -15948,9 +16121,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	185, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	185, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	186, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	187, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	187, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	188, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -15989,378 +16162,384 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	33,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	34,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	38,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	167, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	170, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	172, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	173, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	174, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	175, // 51: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	176, // 52: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	178, // 53: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	179, // 54: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	187, // 55: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
-	188, // 56: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
-	189, // 57: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
-	190, // 58: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
-	191, // 59: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
-	192, // 60: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
-	193, // 61: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
-	186, // 62: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	194, // 63: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
-	18,  // 64: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 65: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 66: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	24,  // 67: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	25,  // 68: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	27,  // 69: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	47,  // 70: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	49,  // 71: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	52,  // 72: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	72,  // 73: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 74: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	77,  // 75: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	116, // 76: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	69,  // 77: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
-	67,  // 78: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	80,  // 79: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	82,  // 80: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	88,  // 81: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	84,  // 82: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
-	42,  // 83: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 84: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	55,  // 85: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	106, // 86: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	114, // 87: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	110, // 88: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	94,  // 89: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	97,  // 90: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	40,  // 91: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	36,  // 92: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	39,  // 93: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	168, // 94: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	171, // 95: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	177, // 96: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	195, // 97: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
-	196, // 98: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
-	197, // 99: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
-	198, // 100: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
-	199, // 101: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
-	200, // 102: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	180, // 103: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	200, // 104: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	200, // 105: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	16,  // 106: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	200, // 107: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 108: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	201, // 109: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	202, // 110: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	203, // 111: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	203, // 112: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	200, // 113: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	200, // 114: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 115: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	200, // 116: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 117: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	201, // 118: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 119: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	201, // 120: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	202, // 121: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	35,  // 122: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	204, // 123: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	37,  // 124: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	200, // 125: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	203, // 126: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	203, // 127: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	200, // 128: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 129: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	200, // 130: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 131: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	200, // 132: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 133: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 134: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 135: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	203, // 136: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	203, // 137: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	200, // 138: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	205, // 139: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	50,  // 140: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	206, // 141: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	207, // 142: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	200, // 143: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 144: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	203, // 145: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	203, // 146: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	200, // 147: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	54,  // 148: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	56,  // 149: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 150: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	200, // 151: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	59,  // 152: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	61,  // 153: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	58,  // 154: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	200, // 155: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	59,  // 156: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
-	64,  // 157: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	72,  // 158: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	65,  // 159: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	66,  // 160: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	63,  // 161: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	186, // 162: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	200, // 163: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	208, // 164: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	209, // 165: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	200, // 166: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 167: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	200, // 168: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	209, // 169: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	210, // 170: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	211, // 171: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	212, // 172: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
-	210, // 173: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	71,  // 174: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 175: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	211, // 176: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	212, // 177: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	205, // 178: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	210, // 179: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	74,  // 180: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 181: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	205, // 182: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	212, // 183: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	210, // 184: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	206, // 185: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	212, // 186: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 187: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	213, // 188: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	214, // 189: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	210, // 190: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	215, // 191: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	212, // 192: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	210, // 193: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	216, // 194: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	212, // 195: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	210, // 196: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	85,  // 197: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	205, // 198: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	212, // 199: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	203, // 200: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	217, // 201: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	86,  // 202: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	218, // 203: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	206, // 204: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	85,  // 205: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	210, // 206: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	211, // 207: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	215, // 208: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	91,  // 209: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	205, // 210: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	212, // 211: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	89,  // 212: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	181, // 213: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	182, // 214: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	90,  // 215: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	206, // 216: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	92,  // 217: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	201, // 218: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	203, // 219: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	217, // 220: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	206, // 221: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
-	210, // 222: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	99,  // 223: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	100, // 224: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	101, // 225: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	212, // 226: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	95,  // 227: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	102, // 228: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	210, // 229: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	98,  // 230: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	98,  // 231: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	212, // 232: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 233: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 234: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	94,  // 235: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	102, // 236: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 237: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	107, // 238: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	185, // 239: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	109, // 240: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	109, // 241: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	112, // 242: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	111, // 243: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	109, // 244: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	109, // 245: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	183, // 246: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	184, // 247: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	185, // 248: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	185, // 249: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	200, // 250: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	122, // 251: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	120, // 252: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	119, // 253: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	118, // 254: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	117, // 255: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
-	121, // 256: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	186, // 257: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 258: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 259: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 260: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 261: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 262: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 263: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 264: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 265: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 266: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 267: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 268: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 269: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 270: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 271: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 272: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 273: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 274: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 275: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 276: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 277: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	22,  // 278: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 279: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 280: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	72,  // 281: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 282: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 283: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	82,  // 284: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 285: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	88,  // 286: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	110, // 287: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	116, // 288: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	114, // 289: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	106, // 290: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	106, // 291: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	94,  // 292: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 293: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	168, // 294: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	171, // 295: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 296: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 297: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 298: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 299: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	177, // 300: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 301: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 302: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	210, // 303: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	208, // 304: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	169, // 305: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	219, // 306: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	219, // 307: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	220, // 308: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
-	211, // 309: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	221, // 310: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 311: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 312: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	222, // 313: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 314: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	208, // 315: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 316: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 317: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	219, // 318: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	200, // 319: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 320: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	219, // 321: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	221, // 322: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 323: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	203, // 324: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	185, // 325: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	116, // 326: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 327: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 328: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 329: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 330: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 331: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	73,  // 332: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	125, // 333: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 334: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 335: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 336: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 337: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 338: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 339: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 340: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 341: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 342: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	78,  // 343: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 344: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	68,  // 345: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	70,  // 346: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 347: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 348: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	81,  // 349: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 350: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	87,  // 351: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	108, // 352: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 353: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	115, // 354: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	113, // 355: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	104, // 356: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	105, // 357: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 358: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	103, // 359: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	167, // 360: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	170, // 361: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	172, // 362: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	173, // 363: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	174, // 364: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	175, // 365: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	176, // 366: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	178, // 367: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	179, // 368: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	123, // 369: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	127, // 370: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	128, // 371: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	129, // 372: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	130, // 373: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	131, // 374: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	132, // 375: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	126, // 376: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	133, // 377: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	134, // 378: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	135, // 379: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	136, // 380: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	137, // 381: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	138, // 382: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	139, // 383: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	140, // 384: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	141, // 385: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	142, // 386: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	143, // 387: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	144, // 388: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	145, // 389: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	146, // 390: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	147, // 391: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	148, // 392: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	149, // 393: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	150, // 394: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	151, // 395: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 396: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	152, // 397: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	153, // 398: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	154, // 399: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	155, // 400: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	156, // 401: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	157, // 402: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	158, // 403: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	159, // 404: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	160, // 405: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	161, // 406: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	162, // 407: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	163, // 408: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	164, // 409: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	165, // 410: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	166, // 411: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	124, // 412: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	370, // [370:413] is the sub-list for method output_type
-	327, // [327:370] is the sub-list for method input_type
-	327, // [327:327] is the sub-list for extension type_name
-	327, // [327:327] is the sub-list for extension extendee
-	0,   // [0:327] is the sub-list for field type_name
+	168, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	171, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	173, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	174, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	175, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	176, // 51: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	177, // 52: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	179, // 53: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	180, // 54: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	181, // 55: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
+	189, // 56: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
+	190, // 57: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
+	191, // 58: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
+	192, // 59: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
+	193, // 60: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
+	194, // 61: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
+	195, // 62: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
+	188, // 63: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	196, // 64: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	18,  // 65: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 66: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 67: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	24,  // 68: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	25,  // 69: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	27,  // 70: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	47,  // 71: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	49,  // 72: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	52,  // 73: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	72,  // 74: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 75: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	77,  // 76: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	116, // 77: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	69,  // 78: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
+	67,  // 79: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	80,  // 80: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	82,  // 81: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 82: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	84,  // 83: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	42,  // 84: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 85: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	55,  // 86: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	106, // 87: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	114, // 88: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	110, // 89: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	94,  // 90: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	97,  // 91: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	40,  // 92: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	36,  // 93: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	39,  // 94: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	169, // 95: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	172, // 96: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	178, // 97: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	197, // 98: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
+	198, // 99: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
+	199, // 100: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
+	200, // 101: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
+	201, // 102: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
+	202, // 103: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	182, // 104: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	202, // 105: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	202, // 106: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	16,  // 107: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	202, // 108: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 109: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	203, // 110: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	204, // 111: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	205, // 112: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	205, // 113: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	202, // 114: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	202, // 115: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 116: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	202, // 117: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 118: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	203, // 119: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 120: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	203, // 121: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	204, // 122: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	35,  // 123: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	206, // 124: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	37,  // 125: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	202, // 126: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	205, // 127: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	205, // 128: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	202, // 129: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 130: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	202, // 131: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 132: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	202, // 133: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 134: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 135: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 136: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	205, // 137: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	205, // 138: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	202, // 139: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	207, // 140: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	50,  // 141: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	208, // 142: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	209, // 143: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	202, // 144: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 145: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
+	205, // 146: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	205, // 147: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	202, // 148: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	54,  // 149: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	56,  // 150: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 151: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	202, // 152: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	59,  // 153: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	61,  // 154: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	58,  // 155: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	202, // 156: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	59,  // 157: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
+	64,  // 158: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	72,  // 159: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	65,  // 160: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	66,  // 161: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	63,  // 162: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	188, // 163: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	202, // 164: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	210, // 165: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	211, // 166: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	202, // 167: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 168: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	202, // 169: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	211, // 170: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	212, // 171: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	213, // 172: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	214, // 173: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
+	212, // 174: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	71,  // 175: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 176: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	213, // 177: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	214, // 178: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	207, // 179: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	212, // 180: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	74,  // 181: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 182: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	207, // 183: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	214, // 184: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	212, // 185: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	208, // 186: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	214, // 187: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 188: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	215, // 189: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	216, // 190: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	212, // 191: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	217, // 192: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	214, // 193: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	212, // 194: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	218, // 195: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	214, // 196: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	212, // 197: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	85,  // 198: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	207, // 199: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	214, // 200: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	205, // 201: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	219, // 202: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	86,  // 203: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	220, // 204: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	208, // 205: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	85,  // 206: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	212, // 207: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	213, // 208: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	217, // 209: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	91,  // 210: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	207, // 211: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	214, // 212: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	89,  // 213: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	183, // 214: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	184, // 215: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	90,  // 216: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	208, // 217: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	92,  // 218: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
+	203, // 219: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	205, // 220: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	219, // 221: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	208, // 222: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	212, // 223: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	99,  // 224: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	100, // 225: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	101, // 226: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	214, // 227: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	95,  // 228: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	102, // 229: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	212, // 230: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	98,  // 231: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	98,  // 232: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	214, // 233: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 234: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 235: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	94,  // 236: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	102, // 237: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 238: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	107, // 239: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	187, // 240: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	109, // 241: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	109, // 242: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	112, // 243: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	111, // 244: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	109, // 245: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	109, // 246: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	185, // 247: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	186, // 248: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	187, // 249: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	187, // 250: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	202, // 251: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	122, // 252: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	120, // 253: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	119, // 254: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	118, // 255: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	117, // 256: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	121, // 257: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	188, // 258: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 259: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 260: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 261: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 262: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 263: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 264: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 265: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 266: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 267: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 268: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 269: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 270: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 271: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 272: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 273: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 274: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 275: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 276: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 277: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 278: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 279: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 280: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 281: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	72,  // 282: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 283: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 284: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	82,  // 285: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 286: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 287: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	110, // 288: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	116, // 289: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	114, // 290: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	106, // 291: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	106, // 292: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 293: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 294: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	169, // 295: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	172, // 296: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 297: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 298: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 299: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 300: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	178, // 301: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 302: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 303: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 304: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
+	212, // 305: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	210, // 306: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	170, // 307: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	221, // 308: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	221, // 309: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	222, // 310: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	213, // 311: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	223, // 312: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 313: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 314: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	224, // 315: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 316: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	210, // 317: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 318: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 319: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	221, // 320: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	202, // 321: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 322: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	221, // 323: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	223, // 324: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 325: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 326: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
+	221, // 327: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
+	205, // 328: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	187, // 329: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	116, // 330: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 331: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 332: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 333: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 334: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 335: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 336: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	125, // 337: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 338: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 339: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 340: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 341: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 342: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 343: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 344: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 345: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 346: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	78,  // 347: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 348: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	68,  // 349: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	70,  // 350: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 351: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 352: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	81,  // 353: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 354: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 355: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	108, // 356: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 357: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	115, // 358: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	113, // 359: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	104, // 360: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	105, // 361: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 362: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	103, // 363: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	168, // 364: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	171, // 365: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	173, // 366: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	174, // 367: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	175, // 368: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	176, // 369: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	177, // 370: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	179, // 371: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	180, // 372: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	181, // 373: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
+	123, // 374: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	127, // 375: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	128, // 376: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	129, // 377: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	130, // 378: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	131, // 379: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	132, // 380: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	126, // 381: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	133, // 382: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	134, // 383: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	135, // 384: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	136, // 385: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	137, // 386: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	138, // 387: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	139, // 388: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	140, // 389: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	141, // 390: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	142, // 391: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	143, // 392: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	144, // 393: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	145, // 394: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	146, // 395: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	147, // 396: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	148, // 397: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	149, // 398: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	150, // 399: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	151, // 400: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 401: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	152, // 402: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	153, // 403: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	154, // 404: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	155, // 405: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	156, // 406: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	157, // 407: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	158, // 408: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	159, // 409: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	160, // 410: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	161, // 411: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	162, // 412: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	163, // 413: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	164, // 414: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	165, // 415: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	166, // 416: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	167, // 417: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
+	124, // 418: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	375, // [375:419] is the sub-list for method output_type
+	331, // [331:375] is the sub-list for method input_type
+	331, // [331:331] is the sub-list for extension type_name
+	331, // [331:331] is the sub-list for extension extendee
+	0,   // [0:331] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -16418,6 +16597,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_Drain)(nil),
 		(*ClientFrame_CopyValues)(nil),
 		(*ClientFrame_TransferRange)(nil),
+		(*ClientFrame_AcceptRange)(nil),
 		(*ClientFrame_TakePermits)(nil),
 		(*ClientFrame_ResetLimiter)(nil),
 		(*ClientFrame_GetRun)(nil),
@@ -16509,7 +16689,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   176,
+			NumMessages:   178,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

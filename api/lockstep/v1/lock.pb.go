@@ -3215,7 +3215,14 @@ type Route struct {
 	Range   *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
 	Cluster string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// Rises with every change of the owner, and exceeds all tokens and versions that earlier owners have issued for the range.
-	Number        uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// Set while the route is pending: this cluster has stopped serving the range, and the new owner
+	// has not accepted it yet. No cluster serves a pending route.
+	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	// Only for operators: the digest of a pending range's values and run records.
+	Digest uint64 `protobuf:"fixed64,5,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The number with which the owner accepted the range, or 0. Activation does not change it.
+	Arrival       uint64 `protobuf:"varint,6,opt,name=arrival,proto3" json:"arrival,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3267,6 +3274,27 @@ func (x *Route) GetCluster() string {
 func (x *Route) GetNumber() uint64 {
 	if x != nil {
 		return x.Number
+	}
+	return 0
+}
+
+func (x *Route) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Route) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
+func (x *Route) GetArrival() uint64 {
+	if x != nil {
+		return x.Arrival
 	}
 	return 0
 }
@@ -4067,11 +4095,14 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x05Range\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\rR\x05first\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\rR\x05slots\"c\n" +
+	"\x05slots\x18\x03 \x01(\rR\x05slots\"\xad\x01\n" +
 	"\x05Route\x12(\n" +
 	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
-	"\x06number\x18\x03 \x01(\x04R\x06number\"\x8c\x01\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x16\n" +
+	"\x06source\x18\x04 \x01(\tR\x06source\x12\x16\n" +
+	"\x06digest\x18\x05 \x01(\x06R\x06digest\x12\x18\n" +
+	"\aarrival\x18\x06 \x01(\x04R\aarrival\"\x8c\x01\n" +
 	"\x10FederatedCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +

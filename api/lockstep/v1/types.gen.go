@@ -938,6 +938,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "copy_values"
 	case *ClientFrame_TransferRange:
 		return "transfer_range"
+	case *ClientFrame_AcceptRange:
+		return "accept_range"
 	case *ClientFrame_TakePermits:
 		return "take_permits"
 	case *ClientFrame_ResetLimiter:

@@ -21,7 +21,7 @@ func (o *Operator) clean(ctx context.Context, c *cluster, r routes.Route) error 
 	}
 	owner := o.clusters[r.Cluster]
 	// With equal routes, both mean the same paths by the range.
-	if !servesAll(owner.table, r.Range) || owner.drain.To == c.name || !slices.Equal(owner.table.Routes, c.table.Routes) {
+	if !owner.table.ServesRange(r.Range) || owner.drain.To == c.name || !slices.Equal(owner.table.Routes, c.table.Routes) {
 		return nil // another mover is at work
 	}
 	// The owner's counter is above the numbers of all earlier drains, and below those of all later ones. So this deletes nothing
@@ -70,6 +70,31 @@ func (c *cluster) eachPage(ctx context.Context, r routes.Range, visit func(admin
 		}
 		after = state.Page[len(state.Page)-1].Key
 	}
+}
+
+// copyRange replaces the cluster's records in a range with the source's. It calls beforePage with
+// each page of the source, and between after each step.
+func (c *cluster) copyRange(
+	ctx context.Context, source *cluster, r routes.Range, number uint64, beforePage func(admin.RangeState) error, between func() error,
+) error {
+	copied := map[admin.RecordKey]bool{}
+	// It sends an empty page, too: until the target has seen the number, it accepts the pages of earlier movers.
+	err := source.eachPage(ctx, r, func(state admin.RangeState) error {
+		if err := beforePage(state); err != nil {
+			return err
+		}
+		if err := c.admin.CopyValues(ctx, r, number, state.Page); err != nil {
+			return c.wrap(err)
+		}
+		for _, v := range state.Page {
+			copied[v.Key] = true
+		}
+		return between()
+	})
+	if err != nil {
+		return err
+	}
+	return c.deleteValues(ctx, r, number, func(key admin.RecordKey) bool { return !copied[key] }, between)
 }
 
 // deleteValues deletes the unwanted values of a range. It calls between before each page.

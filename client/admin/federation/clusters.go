@@ -154,7 +154,7 @@ func (o *Operator) Remove(ctx context.Context, name, heir string, opts MoveOptio
 // enter lets a cluster enter a state, if it is in the one before. All clusters have the same table before and after that.
 func (o *Operator) enter(ctx context.Context, name string, state routes.State) error {
 	names := o.known.Names()
-	if err := o.exchange(ctx, names...); err != nil {
+	if err := o.finishHandoffs(ctx, "", names...); err != nil {
 		return err
 	}
 	entry, _ := o.known.Find(name)

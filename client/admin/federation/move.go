@@ -66,7 +66,7 @@ const (
 	PhaseCopying Phase = "copying"
 	// PhaseCopied: the target has all values.
 	PhaseCopied Phase = "copied"
-	// PhaseGiven: the source has given the range away, and the target does not know yet.
+	// PhaseGiven: the source has stopped serving the range, and the target has not accepted it yet.
 	PhaseGiven Phase = "given"
 	// PhaseMoved: the target serves the range.
 	PhaseMoved Phase = "moved"
@@ -151,11 +151,14 @@ func (o *Operator) moveRange(ctx context.Context, r routes.Range, to string, opt
 	involved := []string{to}
 	var done uint32 // the slots before this one have arrived; a whole namespace counts as one
 	for {
-		if err := o.exchange(ctx, involved...); err != nil {
+		if err := o.finishHandoffs(ctx, r.Prefix, involved...); err != nil {
 			return err
 		}
 		left := steps(o.clusters[to].table.Routes, r, to)
 		if len(left) == 0 {
+			if !o.clusters[to].table.ServesRange(r) {
+				continue // another mover has just transferred a part
+			}
 			return nil
 		}
 		if left[0].Range.First < done {

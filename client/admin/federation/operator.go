@@ -223,14 +223,10 @@ func (o *Operator) askAll(ctx context.Context) *Status {
 func (s *Status) Unserved() (unserved []routes.Route) {
 	for _, m := range s.Clusters {
 		for _, r := range s.Routes.OwnedBy(m.Name) {
-			if m.Err == nil && !servesAll(m.Table, r.Range) {
+			if m.Err == nil && !m.Table.ServesRange(r.Range) {
 				unserved = append(unserved, r)
 			}
 		}
 	}
 	return unserved
-}
-
-func servesAll(t *routes.Table, r routes.Range) bool {
-	return t.Confirmed && slices.Equal(t.Routes.In(r).Owners(), []string{t.Cluster})
 }

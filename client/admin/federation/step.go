@@ -101,7 +101,7 @@ func (m *move) prepare(ctx context.Context) (digest uint64, err error) {
 	return copied.Digest, context.Cause(ctx)
 }
 
-// commit gives the range away, and tells the target.
+// commit transfers the range, and has the target accept it.
 func (m *move) commit(ctx context.Context, digest uint64) error {
 	err := m.source.wrap(m.source.admin.TransferRange(ctx, m.drain, digest))
 	if errors.Is(err, client.ReasonRoutes) {
@@ -110,7 +110,7 @@ func (m *move) commit(ctx context.Context, digest uint64) error {
 	if err == nil {
 		m.drain.Number = 0
 		m.opts.report(m.Step, PhaseGiven)
-		err = m.operator.exchange(ctx, m.To, m.From)
+		err = m.operator.finishHandoffs(ctx, m.Range.Prefix, m.To, m.From)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; %v may have no owner now: repeat the move, or run `lockstep routes sync`", err, m.Range)
@@ -209,25 +209,13 @@ func (m *move) revoke(ctx context.Context) error {
 // copyValues gives the target the values of the idle range. All pages with the drain's number agree, also those of a mover that shares
 // the drain, so their order does not matter.
 func (m *move) copyValues(ctx context.Context) error {
-	copied := map[admin.RecordKey]bool{}
-	// It sends an empty page, too: until the target has seen the number, it accepts the pages of earlier movers.
-	err := m.source.eachPage(ctx, m.Range, func(state admin.RangeState) error {
+	beforePage := func(state admin.RangeState) error {
 		if err := m.checkDrain(state); err != nil {
 			return err
 		}
 		m.opts.report(m.Step, PhaseCopying)
-		if err := m.target.admin.CopyValues(ctx, m.Range, m.drain.Number, state.Page); err != nil {
-			return m.target.wrap(err)
-		}
-		for _, v := range state.Page {
-			copied[v.Key] = true
-		}
-		m.Copied = uint64(len(copied))
-		return m.keepDrain(ctx)
-	})
-	if err != nil {
-		return err
+		m.Copied += uint64(len(state.Page))
+		return nil
 	}
-	stale := func(key admin.RecordKey) bool { return !copied[key] }
-	return m.target.deleteValues(ctx, m.Range, m.drain.Number, stale, func() error { return m.keepDrain(ctx) })
+	return m.target.copyRange(ctx, m.source, m.Range, m.drain.Number, beforePage, func() error { return m.keepDrain(ctx) })
 }

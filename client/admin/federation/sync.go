@@ -43,8 +43,7 @@ func merge(all []*cluster) *routes.Table {
 	return &merged
 }
 
-// exchange lets some confirmed clusters know each other's routes. That finishes all moves between them that have passed their
-// commit point.
+// exchange lets some confirmed clusters know each other's routes.
 func (o *Operator) exchange(ctx context.Context, names ...string) error {
 	// A cluster draws a new number for a range that arrives, of which the others learn in the next round.
 	for range maxRounds {
@@ -182,8 +181,8 @@ func (o *Operator) confirm(ctx context.Context, opts SyncOptions) error {
 	return nil
 }
 
-// settle gives the same routes to the confirmed clusters that have answered, and cleans them. Unless prefix is empty, it cleans
-// only the ranges with that prefix.
+// settle gives the same routes to the confirmed clusters that have answered, finishes their
+// handoffs, and cleans them. Unless prefix is empty, it handles only the ranges with that prefix.
 func (o *Operator) settle(ctx context.Context, s *Status, prefix string) error {
 	var names []string
 	for _, m := range s.Clusters {
@@ -194,7 +193,7 @@ func (o *Operator) settle(ctx context.Context, s *Status, prefix string) error {
 	if len(names) == 0 {
 		return nil
 	}
-	if err := o.exchange(ctx, names...); err != nil {
+	if err := o.finishHandoffs(ctx, prefix, names...); err != nil {
 		return err
 	}
 	for _, name := range names {

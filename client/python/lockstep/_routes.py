@@ -18,6 +18,7 @@ Place = tuple[str, int]
 class Route(NamedTuple):
     cluster: str
     number: int
+    pending: bool = False
 
 
 def place_of(path: str) -> Place:
@@ -40,7 +41,7 @@ class Table:
         for route in message.get("routes", ()):
             prefix, first = route["range"]["prefix"], route["range"].get("first", 0)
             self.first_slots.setdefault(prefix, []).append(first)
-            self._routes[prefix, first] = Route(route["cluster"], int(route.get("number", 0)))
+            self._routes[prefix, first] = Route(route["cluster"], int(route.get("number", 0)), bool(route.get("source")))
 
     def at(self, place: Place) -> Route:
         prefix, slot = place
@@ -49,7 +50,8 @@ class Table:
         return self._routes.get(("/", 0), Route(self.cluster, 0))
 
     def serves(self, place: Place) -> bool:
-        return self.confirmed and self.at(place).cluster == self.cluster
+        route = self.at(place)
+        return self.confirmed and route.cluster == self.cluster and not route.pending
 
     def has_news_for(self, old: Table) -> bool:
         for name, cluster in self.clusters.items():

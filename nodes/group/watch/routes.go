@@ -2,7 +2,6 @@ package watch
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"lockstep/api/lockpath"
@@ -73,7 +72,7 @@ func (p *pump) moved(w *watch) {
 	switch {
 	case !w.routes.Confirmed:
 		end.Detail = "the cluster is new, wiped or restored, and serves no path until an operator confirms it: run `lockstep routes sync`"
-	case w.served():
+	case w.served(), w.routes.Awaits(w.routes.Routes.Find(w.prefix)):
 		end.Detail = "paths of the watch have moved between clusters: start over with a listing"
 	default:
 		owner, _ := w.routes.Clusters.Find(w.routes.Routes.Find(w.prefix).Cluster)
@@ -90,9 +89,7 @@ func (p *pump) partialRoutes(w *watch) *lockstepv1.RouteTable {
 		return nil
 	}
 	table := *w.routes
-	table.Routes = slices.DeleteFunc(slices.Clone(table.Routes), func(r routes.Route) bool {
-		return r.Prefix != lockpath.Root && !p.covers(r.Prefix, false /* exact */)
-	})
+	table.Routes = table.Routes.Redact(func(namespace string) bool { return p.covers(namespace, false /* exact */) })
 	return protoconv.RouteTable(&table)
 }
 

@@ -11,6 +11,7 @@ interface Route {
   first: number;
   cluster: string;
   number: number;
+  pending?: boolean;
 }
 
 export function placeOf(path: string): Place {
@@ -40,9 +41,9 @@ export class Table {
     this.federation = message.federation;
     this.confirmed = !!message.confirmed;
     this.clusters = new Map(message.clusters.map((cluster: Json) => [cluster.name, cluster]));
-    for (const { range, cluster, number = 0 } of message.routes ?? []) {
+    for (const { range, cluster, number = 0, source } of message.routes ?? []) {
       const earlier = this.routes.get(range.prefix) ?? [];
-      this.routes.set(range.prefix, [{ first: range.first ?? 0, cluster, number: Number(number) }, ...earlier]);
+      this.routes.set(range.prefix, [{ first: range.first ?? 0, cluster, number: Number(number), pending: !!source }, ...earlier]);
     }
   }
 
@@ -52,7 +53,8 @@ export class Table {
   }
 
   serves(place: Place): boolean {
-    return this.confirmed && this.at(place).cluster === this.cluster;
+    const { cluster, pending } = this.at(place);
+    return this.confirmed && cluster === this.cluster && !pending;
   }
 
   hasNewsFor(old: Table): boolean {

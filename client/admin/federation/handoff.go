@@ -1,0 +1,121 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lockstep/api/routes"
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/internal/prose"
+)
+
+// A handoff is the part of a move between the source's TransferRange and the target's AcceptRange.
+// The pending route describes it completely, so any command can finish it.
+
+// LostCopyError reports a pending range whose source and target have both lost their copies, in
+// restores or wipes. No cluster serves the range until Activate accepts the loss.
+type LostCopyError struct{ routes.Route }
+
+func (e *LostCopyError) Error() string {
+	return fmt.Sprintf("%v was moving from cluster %s to %s, and both have lost its data: restore a newer backup of either, "+
+		"or run `lockstep routes activate %s` to serve what is left", e.Range, e.Source, e.Cluster, prose.ShellArg(e.Cluster, "CLUSTER"))
+}
+
+// Unwrap returns [client.ErrInvalid].
+func (*LostCopyError) Unwrap() error { return client.ErrInvalid }
+
+// finishHandoffs exchanges the routes of some active clusters, and has each accept its pending
+// ranges. Unless prefix is empty, it handles only the handoffs that contain paths of that range.
+func (o *Operator) finishHandoffs(ctx context.Context, prefix string, names ...string) error {
+	if err := o.exchange(ctx, names...); err != nil {
+		return err
+	}
+	var results []error
+	for _, name := range names {
+		table := o.clusters[name].table
+		for _, r := range table.Routes {
+			if table.Awaits(r) && (prefix == "" || r.Prefix == table.Routes.Find(prefix).Prefix) {
+				results = append(results, o.finishHandoff(ctx, r, false /* allowLoss */))
+			}
+		}
+	}
+	if len(results) == 0 {
+		return nil
+	}
+	return errors.Join(append(results, o.exchange(ctx, names...))...)
+}
+
+// finishHandoff has the target accept a pending route, unless another mover does so first.
+func (o *Operator) finishHandoff(ctx context.Context, r routes.Route, allowLoss bool) (err error) {
+	for range maxRounds {
+		err = o.accept(ctx, r, allowLoss)
+		_, lost := errors.AsType[*LostCopyError](err)
+		if !lost && !errors.Is(err, client.ReasonRoutes) {
+			return err
+		}
+		// Another mover may be copying too, or may have finished and deleted the source's copy.
+		if _, err := o.read(ctx, r.Cluster); err != nil {
+			return err
+		}
+		switch table := o.clusters[r.Cluster].table; {
+		case table.Confirmed && !slices.Contains(table.Routes, r):
+			return nil
+		case lost || !table.Confirmed:
+			return err
+		}
+	}
+	return err
+}
+
+// accept repairs the target's copy if necessary, and sends AcceptRange.
+func (o *Operator) accept(ctx context.Context, r routes.Route, allowLoss bool) error {
+	target := o.clusters[r.Cluster]
+	state, err := target.breakForeignLocks(ctx, r.Range)
+	if err != nil {
+		return err
+	}
+	// The digest omits rate limiters, so a restored target may lack them although it matches.
+	if intact := state.Digest == r.Digest; !intact || target.table.Self().Epoch > r.Number {
+		if err := o.recopy(ctx, r, intact, allowLoss); err != nil {
+			return err
+		}
+		state, err = target.admin.Range(ctx, r.Range)
+		if err != nil {
+			return target.wrap(err)
+		}
+	}
+	return target.wrap(target.admin.AcceptRange(ctx, r, state, allowLoss))
+}
+
+// recopy copies a pending range again, if the source has a better copy than the target.
+func (o *Operator) recopy(ctx context.Context, r routes.Route, targetIntact, allowLoss bool) error {
+	kept, err := o.sourceCopy(ctx, r)
+	if err != nil {
+		return err
+	}
+	switch sourceIntact := kept.Digest == r.Digest; {
+	case targetIntact && (!sourceIntact || kept.Limiters == 0):
+		return nil
+	case !sourceIntact && !allowLoss:
+		return &LostCopyError{r}
+	case !sourceIntact && kept.Records() == 0:
+		return nil // a partial copy is better than none
+	}
+	anyPage := func(admin.RangeState) error { return nil } // AcceptRange checks the result
+	return o.clusters[r.Cluster].copyRange(ctx, o.clusters[r.Source], r.Range, r.Number, anyPage, func() error { return nil })
+}
+
+// sourceCopy summarizes what the source of a pending route still has.
+func (o *Operator) sourceCopy(ctx context.Context, r routes.Route) (admin.RangeState, error) {
+	if entry, _ := o.known.Find(r.Source); entry.State() == routes.Removed {
+		return admin.RangeState{Digest: ^r.Digest}, nil // restores have brought back an old handoff
+	}
+	// With equal routes, both clusters mean the same paths by the range.
+	if err := o.exchange(ctx, r.Cluster, r.Source); err != nil {
+		return admin.RangeState{}, err
+	}
+	return o.clusters[r.Source].breakForeignLocks(ctx, r.Range)
+}

@@ -1,0 +1,123 @@
+package federation_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
+	"lockstep/client/once"
+	"lockstep/client/ratelimit"
+)
+
+func TestMoveKeepsItsDataIfTheTargetLosesItsCopy(t *testing.T) {
+	for _, phase := range []federation.Phase{federation.PhaseCopied, federation.PhaseGiven} {
+		for _, loss := range []string{"restored", "wiped"} {
+			t.Run(string(phase)+"/"+loss, func(t *testing.T) {
+				inBed(t, func(t *testing.T, b *bed) {
+					runs := 0
+					runJob := func() {
+						c, _ := b.Clusters["a"].Connect(t)
+						_, err := once.Do(t.Context(), c, "/orders/job", "1", func(context.Context, *client.Grant) error { runs++; return nil })
+						require.NoError(t, err)
+					}
+					// The backup has a value and a grant from the range's earlier stay.
+					b.Move(t, "/orders", "b")
+					b.set("b", "/orders/2", "deleted")
+					old := b.hold("b", "/orders/1", client.WithPersistence())
+					backup := b.Clusters["b"].Backup()
+					if loss == "wiped" {
+						backup = nil
+					}
+					require.NoError(t, old.Release(t.Context()))
+					b.Move(t, "/orders", "a")
+					b.set("a", "/orders/1", "kept")
+					b.set("a", "/orders/2", "")
+					runJob()
+
+					require.Error(t, b.moveWith("b", phase, func() { b.Clusters["b"].Restore(backup) }))
+					require.NoError(t, b.sync("a"))
+					require.Equal(t, "kept", b.get("b", "/orders/1"))
+					require.Empty(t, b.get("b", "/orders/2"))
+					b.hold("b", "/orders/1")
+					runJob()
+					require.Equal(t, 1, runs)
+					require.Zero(t, b.state("a", orders).Records())
+				})
+			})
+		}
+	}
+}
+
+func TestRestoredTargetGetsRateLimitersAlthoughTheDigestMatches(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		c, _ := b.Clusters["a"].Connect(t)
+		_, err := ratelimit.New(c, "/orders/api", 1, time.Hour).Allow(t.Context(), 1)
+		require.NoError(t, err)
+		backup := b.Clusters["b"].Backup()
+		b.moveAndDie("b", federation.PhaseGiven)
+		b.Clusters["b"].Restore(backup)
+		require.NoError(t, b.sync("a"))
+		require.EqualValues(t, 1, b.state("b", orders).Limiters)
+	})
+}
+
+// leavePending moves /orders from a to b, and stops when all clusters know the pending route.
+func (b *bed) leavePending() {
+	b.moveAndDie("b", federation.PhaseGiven)
+	table, _, err := admin.New(b.at("a")).Routes(b.t.Context())
+	require.NoError(b.t, err)
+	for _, name := range []string{"b", "c"} {
+		require.NoError(b.t, admin.New(b.at(name)).SetRoutes(b.t.Context(), table, false /* confirm */))
+	}
+}
+
+func TestRawRequestsCannotSkipTheDigestCheck(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		ctx, source, target := t.Context(), admin.New(b.at("a")), admin.New(b.at("b"))
+		b.set("a", "/orders/1", "kept")
+		b.leavePending()
+		require.Empty(t, b.owners("/orders/1"))
+		route, intact := b.routes().Find("/orders"), b.state("b", orders)
+
+		deletion := []admin.CopiedValue{{Key: admin.RecordKey{Path: "/orders/1"}}}
+		require.ErrorIs(t, source.CopyValues(ctx, orders, route.Number, deletion), client.ReasonRoutes)
+		require.ErrorIs(t, target.CopyValues(ctx, orders, route.Number+1, deletion), client.ReasonRoutes)
+		require.NoError(t, target.CopyValues(ctx, orders, route.Number, deletion))
+
+		damaged := b.state("b", orders)
+		require.ErrorContains(t, target.AcceptRange(ctx, route, damaged, false /* allowLoss */), "differs from what cluster a sent")
+		damaged.Digest = intact.Digest
+		require.ErrorContains(t, target.AcceptRange(ctx, route, damaged, false /* allowLoss */), "has changed")
+
+		b.Move(t, "/orders", "c")
+		require.Equal(t, "kept", b.get("c", "/orders/1"))
+	})
+}
+
+func TestListingDoesNotOmitAPendingRange(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.set("a", "/orders/1", "kept")
+		b.leavePending()
+		c, _ := b.Clusters["a"].Connect(t)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := c.ListLocks(ctx, "/").Collect()
+		require.Error(t, err)
+	})
+}
+
+func TestRemovalFinishesAPendingHandoff(t *testing.T) {
+	for removed, owner := range map[string]string{"a": "b", "b": "c"} {
+		inBed(t, func(t *testing.T, b *bed) {
+			b.set("a", "/orders/1", "kept")
+			b.leavePending()
+			require.NoError(t, b.Operator.Remove(t.Context(), removed, "c", federation.MoveOptions{}))
+			require.Equal(t, "kept", b.get(owner, "/orders/1"))
+		})
+	}
+}
