@@ -59,16 +59,6 @@ func (b internalAPI) SetWaiterOrigin(w *WaiterInfo) { b.cluster.origin().waiter(
 
 func (b internalAPI) Clock() clockwork.Clock { return b.cluster.mono() }
 
-// Dial connects to a cluster of the federation, independently of the client's routing. The caller
-// must call disconnect before it closes the client.
-func (b internalAPI) Dial(name string, addresses []string) (c *Cluster, disconnect func(), err error) {
-	c, err = b.cluster.dialCluster(name, addresses)
-	if err != nil {
-		return nil, nil, err
-	}
-	return c, c.close, nil
-}
-
 func (internalAPI) CheckString(op, name, s string) error {
 	if wrong := checkString(name, s); wrong != "" {
 		return invalid(op, "%s", wrong)

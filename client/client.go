@@ -126,7 +126,7 @@ func (c *Cluster) checkServes(ctx context.Context, path string) error {
 	case err != nil || table.Serves(path):
 		return err
 	case !table.Confirmed:
-		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, unconfirmed: true, Detail: detailUnconfirmed}
+		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, unconfirmed: true, Detail: routes.InactiveDetail}
 	case table.Routes.IsSpread(path):
 		return nil
 	case table.Awaits(table.Routes.Find(path)):
@@ -134,8 +134,6 @@ func (c *Cluster) checkServes(ctx context.Context, path string) error {
 	}
 	return &Error{Err: ErrInvalid, Reason: ReasonMoved, OwningCluster: table.Routes.Find(path).Cluster}
 }
-
-const detailUnconfirmed = "the cluster is new, wiped or restored: run `lockstep routes sync`"
 
 // Clusters returns all clusters of the federation, ordered by name, for what each has of its own: sessions,
 // nodes and the audit log. Without a federation there is one. They connect in the background.
@@ -156,7 +154,7 @@ func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 			return err
 		}
 		r.learn(table, false /* prefer */)
-		if len(known) > 1 && (!table.Confirmed || table.Self().State() == routes.Removed) {
+		if len(known) > 1 && (!table.Confirmed || table.Removed()) {
 			return errRerouted // others know better
 		}
 		return nil

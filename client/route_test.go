@@ -111,19 +111,22 @@ func (f *federated) divide() {
 		return table
 	}
 	both := tableOf(a).Clusters.Merge(tableOf(b).Self(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), Revision: 1})
-	require.NoError(t, errors.Join(a.SetClusters(ctx, nodestest.Name, both), b.SetClusters(ctx, nodestest.Name, both)))
+	update := admin.ClusterUpdate{Federation: nodestest.Name, Clusters: both}
+	require.NoError(t, errors.Join(a.SetClusters(ctx, update), b.SetClusters(ctx, update)))
 	drain := admin.Drain{Range: routes.Range{Prefix: "/orders"}, To: "b"}
 	var err error
 	drain.Number, err = a.Drain(ctx, drain, time.Minute)
 	require.NoError(t, err)
 	values, err := a.RangeValues(ctx, drain.Range, admin.RecordKey{})
 	require.NoError(t, err)
-	require.NoError(t, b.SetRoutes(ctx, tableOf(a), true /* confirm */))
+	merged := tableOf(a)
+	merged.Cluster = "b"
+	require.NoError(t, b.ActivateCluster(ctx, merged, admin.Assertions{}))
 	require.NoError(t, b.CopyValues(ctx, drain.Range, drain.Number, values.Page))
 	state, err := b.Range(ctx, drain.Range)
 	require.NoError(t, err)
 	require.NoError(t, a.TransferRange(ctx, drain, state.Digest))
-	require.NoError(t, b.SetRoutes(ctx, tableOf(a), false /* confirm */))
+	require.NoError(t, b.SetRoutes(ctx, tableOf(a)))
 	require.NoError(t, b.AcceptRange(ctx, tableOf(b).Routes.Find("/orders"), state, false /* allowLoss */))
 }
 
@@ -225,11 +228,11 @@ func TestRouting_OldTableHeals(t *testing.T) {
 		},
 		"restored": func(t *testing.T, f *federated) {
 			f.Clusters["b"].Restore(f.Clusters["b"].Backup())
-			f.sync("a")
+			f.Activate(t, "a", "b")
 		},
 		"wiped": func(t *testing.T, f *federated) {
 			f.Clusters["b"].Restore(nil)
-			f.sync("a")
+			f.Activate(t, "a", "b")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -257,7 +260,7 @@ func TestRouting_ClusterIsFoundAtItsNewAddresses(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		announce := func(revision uint32, addresses ...string) {
 			news := routes.Clusters{{Name: "b", Addresses: addresses, Revision: revision}}
-			require.NoError(t, admin.New(f.open("a")).SetClusters(t.Context(), nodestest.Name, news))
+			require.NoError(t, admin.New(f.open("a")).SetClusters(t.Context(), admin.ClusterUpdate{Federation: nodestest.Name, Clusters: news}))
 		}
 		announce(10, "gone:1")
 		c := f.open("a")
@@ -335,7 +338,7 @@ func TestBreakerOfAWipedClusterClosesByItself(t *testing.T) {
 		require.ErrorIs(t, errOf(c.Value(t.Context(), "/orders/1")), client.ErrUnavailable)
 		f.sleep(time.Minute)
 		f.Clusters["b"].Restore(nil)
-		f.sync("a")
+		f.Activate(t, "a", "b")
 		f.sleep(time.Minute)
 		require.NoError(t, errOf(c.Acquire(t.Context(), "/orders/1", client.WithWait(0))))
 	})

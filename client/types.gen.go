@@ -340,6 +340,7 @@ func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) 
 	out.Stage = in.GetStage()
 	out.Addresses = in.GetAddresses()
 	out.Revision = in.GetRevision()
+	out.FormerAddresses = in.GetFormerAddresses()
 	return out
 }
 

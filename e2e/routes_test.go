@@ -224,11 +224,14 @@ func wipedClusterNeedsCare(t *testing.T, a, b *harness.Cluster) {
 	b.Wipe(t, b.Nodes[0])
 	b.Nodes[0].Start(t)
 	exitsWith(t, b, 0, "status --wait 1m", "SERVES NO PATH")
-	exitsWith(t, b, 75, "routes init "+harness.FederationName, "--first")
+	exitsWith(t, b, 75, "routes init "+harness.FederationName, "routes activate")
+	exitsWith(t, b, 69, "runs --timeout 1s", "inactive")
 	exitsWith(t, a, 69, "status", "No cluster serves /far")
 	exitsWith(t, a, 69, "lock /far/x --timeout 1s -- true", "lockstep routes")
-	exitsWith(t, a, 75, "routes sync", "old holders")
-	exitsWith(t, a, 0, "routes add "+b.Nodes[0].Address, "copied from a to b: permissions")
+	exitsWith(t, a, 75, "routes sync", "routes activate b")
+	exitsWith(t, a, 75, "routes add "+b.Nodes[0].Address, "routes activate b")
+	exitsWith(t, a, 75, "routes activate b", "--old-cluster-stopped")
+	exitsWith(t, a, 0, "routes activate b --old-cluster-stopped", "copied from a to b: permissions")
 	exitsWith(t, a, 0, "lock /far/x -- true")
 }
 

@@ -67,9 +67,12 @@ func everyCommand() []Command {
 		&SetClusters{Request: r, Federation: "f", Clusters: routes.Clusters{
 			{Name: "a", Epoch: 2, Stage: 3, Addresses: []string{"h"}, Revision: 4},
 		}},
-		&SetRoutes{Request: r, Confirm: true, Table: routes.Table{
+		&SetRoutes{Request: r, Table: routes.Table{
 			Federation: "f", Cluster: "a", Counter: 9, Clusters: routes.Clusters{{Name: "a"}},
 			Routes: routes.Routes{{Range: rangeOf("/"), Cluster: "a", Number: 5}},
+		}},
+		&ActivateCluster{Request: r, OldClusterStopped: true, First: true, Token: 7, Table: routes.Table{
+			Federation: "f", Cluster: "a", Clusters: routes.Clusters{{Name: "a", FormerAddresses: []string{"h"}}},
 		}},
 		&Spread{Request: r, Path: "/a"},
 		&Drain{Request: r, Range: rangeOf("/a@16+8"), To: "b", Number: 5, For: 1},

@@ -5,7 +5,7 @@ import "lockstep/api/routes"
 // Lengths of the shortest encodings.
 const (
 	minRouteBytes       = 8
-	minClusterBytes     = 5
+	minClusterBytes     = 6
 	minCopiedValueBytes = 11
 	minCopyMarkBytes    = 4
 )
@@ -18,10 +18,15 @@ func (x codec) clusters(all *routes.Clusters) codec {
 	x = elements(x, (*[]routes.Cluster)(all), minClusterBytes)
 	for i := range *all {
 		c := &(*all)[i]
-		x = elements(x.string(&c.Name).uint(&c.Epoch).uint32(&c.Stage).uint32(&c.Revision), &c.Addresses, 1)
-		for k := range c.Addresses {
-			x = x.string(&c.Addresses[k])
-		}
+		x = x.string(&c.Name).uint(&c.Epoch).uint32(&c.Stage).uint32(&c.Revision).addresses(&c.Addresses).addresses(&c.FormerAddresses)
+	}
+	return x
+}
+
+func (x codec) addresses(all *[]string) codec {
+	x = elements(x, all, 1)
+	for i := range *all {
+		x = x.string(&(*all)[i])
 	}
 	return x
 }

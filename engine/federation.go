@@ -129,6 +129,9 @@ func (e *Engine) checkRoutes(s *session, c Command) Result {
 	if e.federation == nil {
 		return nil
 	}
+	if rejection := e.rejectIfRemoved(c); rejection != nil {
+		return rejection
+	}
 	uses := e.usesOf(s, c)
 	if len(uses) == 0 {
 		return nil

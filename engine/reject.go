@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"lockstep/api/routes"
 	"lockstep/internal/testprobe"
 )
 
@@ -153,7 +154,7 @@ func detail(reason Reason, c Cause) string {
 		return "cluster " + c.Cluster + " owns the path: send the request there"
 	case ReasonMoving:
 		if c.Unconfirmed {
-			return "the cluster is new, wiped or restored, and serves no path until an operator confirms it: run `lockstep routes sync`"
+			return routes.InactiveDetail
 		}
 		return "the path is moving to another cluster: try again in a moment"
 	case ReasonCrossShard:

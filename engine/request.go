@@ -31,12 +31,17 @@ func (e *Engine) request(c Command) Result {
 	return result
 }
 
-// appendIdentity appends the body of a request without its source, which may differ between the attempts of a caller.
+// appendIdentity appends the body of a request without the fields that may differ between attempts.
 func appendIdentity(dst []byte, c Command) []byte {
 	if a, is := c.(*Acquire); is && a.Source != nil {
 		plain := *a
 		plain.Source = nil
 		return writer(dst).acquire(&plain).data
+	}
+	if a, is := c.(*ActivateCluster); is {
+		plain := *a
+		plain.Token = 0
+		c = &plain
 	}
 	return writer(dst).body(c).data
 }

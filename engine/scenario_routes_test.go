@@ -23,7 +23,12 @@ func (s *scenario) routes(w words) Command {
 		news := routes.Cluster{Name: w.name(2), Epoch: w.number("epoch", 1), Stage: uint32(w.number("stage", 0))}
 		return &SetClusters{Request: s.header(w), Federation: name, Clusters: routes.Clusters{news}}
 	case "routes":
-		return &SetRoutes{Request: s.header(w), Table: s.table(w), Confirm: w.has("confirm")}
+		return &SetRoutes{Request: s.header(w), Table: s.table(w)}
+	case "activate":
+		c := &ActivateCluster{Request: s.header(w), Table: s.table(w), OldClusterStopped: w.has("stopped"), First: w.has("first")}
+		c.Table.Cluster, c.Table.Confirmed = w.text("cluster", "here"), false
+		c.Token = Token(w.number("clock", 0))
+		return c
 	case "spread":
 		return &Spread{Request: s.header(w), Path: w.name(2)}
 	case "drain":

@@ -168,7 +168,7 @@ func (s *scenario) command(w words) Command {
 		return &Cancel{Request: s.header(w), Target: w.number("target", 0)}
 	case "rules":
 		return s.rules(w)
-	case "require-routes", "init-routes", "cluster", "routes", "spread", "drain", "copy", "give", "accept":
+	case "require-routes", "init-routes", "activate", "cluster", "routes", "spread", "drain", "copy", "give", "accept":
 		return s.routes(w)
 	case "acl":
 		return s.acl(w)

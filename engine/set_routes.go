@@ -16,7 +16,7 @@ type RequireRoutes struct {
 	Cluster    string
 }
 
-// InitRoutes makes the cluster the first one of a federation, and the owner of all paths.
+// InitRoutes makes a standalone cluster the first one of a federation, and the owner of all paths.
 //
 //lockstep:command 29
 type InitRoutes struct {
@@ -26,13 +26,17 @@ type InitRoutes struct {
 }
 
 // SetClusters merges news of clusters into the table. After news other than addresses, the cluster rejects tables that were read
-// before, and its drain ends. It is SetEpochs in tla/Move.tla.
+// before, and its drain ends. News of its own successor deactivates it. It is SetEpochs in tla/Move.tla.
 //
 //lockstep:command 30
 type SetClusters struct {
 	Request
 	Federation string
 	Clusters   routes.Clusters
+	// ExpectedClusters, unless empty, must equal the table's. Of two concurrent activations, one then fails.
+	ExpectedClusters routes.Clusters
+	// Token is the counter of a joining cluster, whose clients will be redirected here. All later tokens exceed it.
+	Token Token
 }
 
 // SetRoutes merges the routes of other clusters into the table. Pending routes stay pending.
@@ -40,11 +44,8 @@ type SetClusters struct {
 //lockstep:command 31
 type SetRoutes struct {
 	Request
-	// Table must agree with the cluster's own on the clusters.
+	// Table must agree with the cluster's own on the clusters, and both must be confirmed.
 	Table routes.Table
-	// Confirm says that Table is the merge of the tables of all clusters. It has an effect only on an unconfirmed cluster.
-	// Without it, both tables must be confirmed.
-	Confirm bool
 }
 
 // Spread divides a namespace into slots, which stay with this cluster until they are moved.
@@ -81,7 +82,8 @@ func (c *InitRoutes) check() string {
 }
 
 func (c *SetClusters) check() string {
-	return firstOf(c.checkHeader(), textOf(routes.ValidateName("federation", c.Federation)), textOf(c.Clusters.Validate()))
+	return firstOf(c.checkHeader(), textOf(routes.ValidateName("federation", c.Federation)), textOf(c.Clusters.Validate()),
+		textOf(c.ExpectedClusters.Validate()))
 }
 
 func (c *SetRoutes) check() string {
@@ -109,16 +111,10 @@ func (e *Engine) requireRoutes(c *RequireRoutes) Result {
 }
 
 func (e *Engine) initRoutes(s *session, c *InitRoutes) Result {
-	table := e.emptyTable(c.Federation, c.Cluster)
-	if e.federation != nil {
-		table = *e.Routes()
-	}
-	if table.Federation != c.Federation || len(table.Routes) > 0 || len(table.Clusters) > 1 {
+	if table := e.Routes(); table != nil {
 		return e.rejectRoutes("cluster %s already belongs to federation %s: see `lockstep routes`", table.Cluster, table.Federation)
 	}
-	table.Confirmed = true
-	table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: table.Cluster}}
-	return e.putTable(s, everything, table)
+	return e.ownEverything(s, e.emptyTable(c.Federation, c.Cluster))
 }
 
 func (e *Engine) setClusters(s *session, c *SetClusters) Result {
@@ -127,34 +123,49 @@ func (e *Engine) setClusters(s *session, c *SetClusters) Result {
 	}
 	old, next := e.Routes(), *e.Routes()
 	next.Clusters = old.Clusters.Merge(c.Clusters...)
+	next.Counter = uint64(c.Token)
 	switch self := next.Self(); {
+	case len(c.ExpectedClusters) > 0 && !old.Clusters.Equal(c.ExpectedClusters):
+		return e.rejectRoutes(clustersChanged)
 	case self.Epoch != old.Self().Epoch:
-		return e.rejectRoutes("another cluster named %s has begun later than this one, with token %d: if that one still runs, stop this one; "+
-			"otherwise a clock was wrong, so restore this one again with --above-token", self.Name, self.Epoch)
+		// It keeps its own epoch, so it can never agree with the other clusters again.
+		next.Clusters, next.Confirmed = old.Clusters, false
 	case self.State() == routes.Removed && slices.ContainsFunc(old.Routes, old.Stores):
 		return e.rejectRoutes("cluster %s still owns ranges, or is handing them off: move them before you remove it", self.Name)
 	}
 	return e.putTable(s, everything, next)
 }
 
-func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
-	if rejection := e.checkFederation(c.Table.Federation); rejection != nil {
+const clustersChanged = "a cluster was added, removed or replaced meanwhile: try again"
+
+func (e *Engine) checkAgreement(other *routes.Table) Result {
+	if rejection := e.checkFederation(other.Federation); rejection != nil {
 		return rejection
 	}
-	old, next := e.Routes(), *e.Routes()
-	switch {
-	case !old.Clusters.Agree(c.Table.Clusters):
-		return e.rejectRoutes("a cluster was added, removed or restored meanwhile: run `lockstep routes sync`")
-	case c.Confirm && old.Confirmed:
-		return &Done{Position: e.position()} // the merge may include a move that a restore has undone
-	case !c.Confirm && (!old.Confirmed || !c.Table.Confirmed):
-		return e.rejectRoutes("%s", detail(ReasonMoving, Cause{Unconfirmed: true}))
+	if !e.Routes().Clusters.Agree(other.Clusters) {
+		return e.rejectRoutes(clustersChanged)
 	}
+	return nil
+}
+
+func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
+	if rejection := e.checkAgreement(&c.Table); rejection != nil {
+		return rejection
+	}
+	if !e.Routes().Confirmed || !c.Table.Confirmed {
+		return e.rejectRoutes(routes.InactiveDetail)
+	}
+	return e.mergeRoutes(s, &c.Table)
+}
+
+// mergeRoutes merges another table's routes into the cluster's own, and confirms the result.
+func (e *Engine) mergeRoutes(s *session, other *routes.Table) Result {
+	old, next := e.Routes(), *e.Routes()
 	// The number of the source does not suffice: a second restore may bring back a move that the first had undone.
-	number := max(uint64(e.lastToken), c.Table.Highest()) + 1
+	number := max(uint64(e.lastToken), other.Highest()) + 1
 	next.Confirmed = true
-	next.Counter = c.Table.Highest() // also for the cluster that will learn of its new range from this one
-	next.Routes = old.Routes.MergeFunc(c.Table.Routes, func(before, newest routes.Route) routes.Route {
+	next.Counter = other.Highest() // also for the cluster that will learn of its new range from this one
+	next.Routes = old.Routes.MergeFunc(other.Routes, func(before, newest routes.Route) routes.Route {
 		if !old.Owns(before) && next.Owns(newest) {
 			newest.Number = number
 		}
@@ -162,7 +173,7 @@ func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
 	})
 	if rival, found := findRival(old, next.Routes); found {
 		return e.rejectRoutes("cluster %s serves paths of %v, but another table has a later route for them, to %s: "+
-			"was a cluster confirmed without the others? Stop its clients, and restore it", old.Cluster, rival.Range, rival.Cluster)
+			"was a cluster activated without the others? Stop its clients, and restore it", old.Cluster, rival.Range, rival.Cluster)
 	}
 	return e.putTable(s, everything, next)
 }
@@ -225,7 +236,7 @@ func (e *Engine) checkConfirmed() Result {
 	case table == nil:
 		return e.rejectRoutes("the cluster belongs to no federation: begin with `lockstep routes init`")
 	case !table.Confirmed:
-		return e.rejectRoutes("%s", detail(ReasonMoving, Cause{Unconfirmed: true}))
+		return e.rejectRoutes(routes.InactiveDetail)
 	}
 	return nil
 }
@@ -235,6 +246,7 @@ func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
 	if err := table.Validate(); err != nil {
 		return e.rejectRoutes("%v", err)
 	}
+	e.lastToken = max(e.lastToken, Token(table.Highest()))
 	old, next := e.Routes(), &federation{table: &table}
 	if old != nil {
 		if old.Confirmed == table.Confirmed && old.Clusters.Equal(table.Clusters) && slices.Equal(old.Routes, table.Routes) {
@@ -250,7 +262,6 @@ func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
 	if next.drain.Number != 0 && e.checkDrain(next.drain.Range, next.drain.To) != nil {
 		next.drain = Draining{} // its range was given away
 	}
-	e.lastToken = max(e.lastToken, Token(table.Highest()))
 	table.Counter = 0
 	ev := Event{Kind: EventRoutesSet, Path: path, Routes: &routes.Change{Before: old, After: &table}}
 	if s != nil {

@@ -146,6 +146,9 @@ func (*DeleteRun) header() *Request { return nil }
 // Kind returns KindAcceptRange.
 func (*AcceptRange) Kind() CommandKind { return KindAcceptRange }
 
+// Kind returns KindActivateCluster.
+func (*ActivateCluster) Kind() CommandKind { return KindActivateCluster }
+
 // The kinds of commands. The struct of the same name describes each.
 const (
 	KindBecomeLeader        CommandKind = 1
@@ -184,6 +187,7 @@ const (
 	KindFinishRun           CommandKind = 39
 	KindDeleteRun           CommandKind = 40
 	KindAcceptRange         CommandKind = 41
+	KindActivateCluster     CommandKind = 42
 )
 
 var commandKindNames = []string{
@@ -223,6 +227,7 @@ var commandKindNames = []string{
 	KindFinishRun:           "finish run",
 	KindDeleteRun:           "delete run",
 	KindAcceptRange:         "accept range",
+	KindActivateCluster:     "activate cluster",
 }
 
 var newCommand = [...]func() Command{
@@ -262,6 +267,7 @@ var newCommand = [...]func() Command{
 	KindFinishRun:           func() Command { return new(FinishRun) },
 	KindDeleteRun:           func() Command { return new(DeleteRun) },
 	KindAcceptRange:         func() Command { return new(AcceptRange) },
+	KindActivateCluster:     func() Command { return new(ActivateCluster) },
 }
 
 // body encodes a command without its request header.
@@ -316,9 +322,9 @@ func (x codec) body(v Command) codec {
 	case *InitRoutes:
 		return x.string(&v.Federation).string(&v.Cluster)
 	case *SetClusters:
-		return x.string(&v.Federation).clusters(&v.Clusters)
+		return x.string(&v.Federation).clusters(&v.Clusters).clusters(&v.ExpectedClusters).token(&v.Token)
 	case *SetRoutes:
-		return x.table(&v.Table).bool(&v.Confirm)
+		return x.table(&v.Table)
 	case *Spread:
 		return x.string(&v.Path)
 	case *Drain:
@@ -339,6 +345,8 @@ func (x codec) body(v Command) codec {
 		return x.string(&v.Principal).string(&v.Path).string(&v.ID).token(&v.Token).bool(&v.ClearFloor)
 	case *AcceptRange:
 		return x.pathRange(&v.Range).token(&v.Number).uint(&v.Digest).uint(&v.Recopies).bool(&v.AllowLoss)
+	case *ActivateCluster:
+		return x.table(&v.Table).bool(&v.OldClusterStopped).bool(&v.First).token(&v.Token)
 	default:
 		bug("%T is an unknown type", v)
 		return x
@@ -429,6 +437,8 @@ func (e *Engine) perform(s *session, v Command) Result {
 		return e.copyValues(s, v)
 	case *AcceptRange:
 		return e.acceptRange(s, v)
+	case *ActivateCluster:
+		return e.activateCluster(s, v)
 	default:
 		bug("%T is an unknown type", v)
 		return nil

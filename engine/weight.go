@@ -38,7 +38,7 @@ func Weight(c Command) int {
 		return c.weight()
 	case *TakePermits:
 		return max(1, len(c.Limits))
-	case *SetRoutes, *SetClusters, *TransferRange, *AcceptRange, *Spread:
+	case *SetRoutes, *ActivateCluster, *SetClusters, *TransferRange, *AcceptRange, *Spread:
 		return weightOfRules
 	case *SetValue:
 		return weightOf(lockpath.Depth(c.Path)) + len(c.Data)/bytesPerWeight

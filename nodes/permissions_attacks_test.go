@@ -180,6 +180,10 @@ var attacks = map[protoreflect.Name]attack{
 	"set_clusters": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: &lockstepv1.SetClusters{Header: a.header()}}}
 	}, forbidden},
+	"activate_cluster": {func(a *attacker) *lockstepv1.ClientFrame {
+		m := &lockstepv1.ActivateCluster{Header: a.header()}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ActivateCluster{ActivateCluster: m}}
+	}, forbidden},
 	"set_routes": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: a.header()}}}
 	}, forbidden},

@@ -28,6 +28,9 @@ type Cluster struct {
 	// Addresses has host:port of its nodes, and Revision counts their changes.
 	Addresses []string `json:"addresses"`
 	Revision  uint32   `json:"revision"`
+	// FormerAddresses lists where its predecessors ran, newest first, so that one that returns can be
+	// detected. Revision also counts these changes.
+	FormerAddresses []string `json:"former_addresses,omitempty"`
 }
 
 // State says whether a cluster takes part in its federation. Each state leads to the next, and the last to the first.
@@ -38,7 +41,7 @@ const (
 	Active State = iota
 	// Leaving: the cluster gets no more ranges.
 	Leaving
-	// Removed: the cluster owns nothing, and nobody needs its table.
+	// Removed: the cluster owns nothing, and only redirects. A wiped cluster can reuse its name.
 	Removed
 )
 
@@ -46,6 +49,9 @@ func (s State) String() string { return [...]string{"active", "leaving", "remove
 
 // State returns the state of the cluster.
 func (c Cluster) State() State { return State(c.Stage) % (Removed + 1) }
+
+// AllAddresses returns the current and the former addresses.
+func (c Cluster) AllAddresses() []string { return slices.Concat(c.Addresses, c.FormerAddresses) }
 
 // Clusters is sorted by name.
 type Clusters []Cluster
@@ -84,11 +90,18 @@ func (cs Clusters) Merge(others ...Cluster) Clusters {
 		c := &next[i]
 		c.Epoch = max(c.Epoch, other.Epoch)
 		c.Stage = max(c.Stage, other.Stage)
-		if cmp.Or(cmp.Compare(other.Revision, c.Revision), slices.Compare(other.Addresses, c.Addresses)) > 0 {
+		if compareAddresses(other, *c) > 0 {
 			c.Addresses, c.Revision = other.Addresses, other.Revision
+			c.FormerAddresses = other.FormerAddresses
 		}
 	}
 	return next
+}
+
+func compareAddresses(a, b Cluster) int {
+	return cmp.Or(
+		cmp.Compare(a.Revision, b.Revision), slices.Compare(a.Addresses, b.Addresses), slices.Compare(a.FormerAddresses, b.FormerAddresses),
+	)
 }
 
 // Agree reports whether both lists have the same clusters in the same epochs and stages. Only then may their routes be merged.
@@ -98,8 +111,7 @@ func (cs Clusters) Agree(others Clusters) bool {
 
 // Equal reports whether the lists agree, and have the same addresses.
 func (cs Clusters) Equal(others Clusters) bool {
-	return cs.Agree(others) &&
-		slices.EqualFunc(cs, others, func(a, b Cluster) bool { return a.Revision == b.Revision && slices.Equal(a.Addresses, b.Addresses) })
+	return cs.Agree(others) && slices.EqualFunc(cs, others, func(a, b Cluster) bool { return compareAddresses(a, b) == 0 })
 }
 
 // Validate returns what is wrong with the list, or nil.
@@ -114,11 +126,15 @@ func (cs Clusters) Validate() error {
 		if i > 0 && cs[i-1].Name >= c.Name {
 			return fmt.Errorf("cluster %s is listed twice or out of order", c.Name)
 		}
-		if len(c.Addresses) > MaxAddresses || slices.ContainsFunc(c.Addresses, func(a string) bool { return !printable(a, maxAddressBytes) }) {
+		if !validAddresses(c.Addresses) || !validAddresses(c.FormerAddresses) {
 			return fmt.Errorf("cluster %s may have %d addresses, each one line of 1 to %d bytes", c.Name, MaxAddresses, maxAddressBytes)
 		}
 	}
 	return nil
+}
+
+func validAddresses(all []string) bool {
+	return len(all) <= MaxAddresses && !slices.ContainsFunc(all, func(a string) bool { return !printable(a, maxAddressBytes) })
 }
 
 // ValidateName returns what is wrong with a name, or nil. of is "cluster" or "federation".

@@ -38,6 +38,9 @@ func (r Route) sameOwner(s Route) bool {
 // Routes gives each path one route, or is empty. It is sorted by prefix and slot, and so begins with the route of Root.
 type Routes []Route
 
+// AllTo returns the routes in which one cluster has always owned all paths.
+func AllTo(cluster string) Routes { return Routes{{Range: Range{Prefix: Root}, Cluster: cluster}} }
+
 // of returns the routes of a namespace: its own, or else that of Root.
 func (rs Routes) of(namespace string) Routes {
 	from := sort.Search(len(rs), func(i int) bool { return rs[i].Prefix >= namespace })
@@ -99,7 +102,7 @@ func (rs Routes) In(r Range) Routes {
 // Contains reports whether a range has a path.
 func (rs Routes) Contains(r Range, path string) bool {
 	if r.Prefix == Root {
-		return rs.Find(path).Prefix == Root
+		return len(rs) == 0 || rs.Find(path).Prefix == Root
 	}
 	return lockpath.Namespace(path) == r.Prefix && (r.Slots == 0 || r.hasSlot(Slot(path)))
 }

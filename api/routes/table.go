@@ -28,13 +28,19 @@ type Table struct {
 	Federation string `json:"federation"`
 	// Cluster is the cluster whose table it is.
 	Cluster string `json:"cluster"`
-	// Confirmed is false while the cluster is new, wiped or restored. It then serves no path.
+	// Confirmed is false while the cluster is inactive: new, wiped, restored or replaced. It then serves no path.
 	Confirmed bool `json:"confirmed"`
 	// Counter is the cluster's last token when the table was read. Only operators get it.
 	Counter  uint64   `json:"counter,string"`
 	Clusters Clusters `json:"clusters"`
 	Routes   Routes   `json:"routes"`
 }
+
+// InactiveDetail is the error message of a cluster whose table is not confirmed.
+const InactiveDetail = "the cluster is inactive because it is new, wiped, restored or replaced: see `lockstep routes activate --help`"
+
+// Removed reports whether the table's cluster was removed from its federation. t may be nil.
+func (t *Table) Removed() bool { return t != nil && t.Self().State() == Removed }
 
 // Self returns the cluster whose table it is.
 func (t *Table) Self() Cluster {
@@ -91,7 +97,7 @@ func (t *Table) bytes() (n int) {
 		n += rowBytes + len(r.Prefix) + len(r.Cluster) + len(r.Source)
 	}
 	for _, c := range t.Clusters {
-		n += rowBytes + len(c.Name) + len(strings.Join(c.Addresses, ", "))
+		n += rowBytes + len(c.Name) + len(strings.Join(c.AllAddresses(), ", "))
 	}
 	return n
 }

@@ -69,7 +69,7 @@ type Federation interface {
 	MayRestore(r Restoration) bool
 }
 
-// Mover is a process that moves a range to the target's cluster. Without a Path, it syncs the routes instead.
+// Mover is a process that moves a range to the target's cluster. Without a Path, it activates clusters and syncs.
 type Mover struct {
 	// The range is the namespace of Path, or "/". With Slots, the mover spreads that, and moves so many slots around the one of Path.
 	Path  string

@@ -198,13 +198,15 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		}
 	case *lockstepv1.ClientFrame_SetClusters:
 		return history.Command{
-			Kind:         history.CommandSetClusters,
-			Session:      b.SetClusters.GetHeader().GetSession(),
-			Sequence:     b.SetClusters.GetHeader().GetSequence(),
-			AckedThrough: b.SetClusters.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.SetClusters.GetHeader().GetSeenThrough()),
-			Federation:   b.SetClusters.GetFederation(),
-			Clusters:     history.ListOf(each(b.SetClusters.GetClusters(), federatedClusterOf)...),
+			Kind:             history.CommandSetClusters,
+			Session:          b.SetClusters.GetHeader().GetSession(),
+			Sequence:         b.SetClusters.GetHeader().GetSequence(),
+			AckedThrough:     b.SetClusters.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:      positionOf(b.SetClusters.GetHeader().GetSeenThrough()),
+			Federation:       b.SetClusters.GetFederation(),
+			Clusters:         history.ListOf(each(b.SetClusters.GetClusters(), federatedClusterOf)...),
+			ExpectedClusters: history.ListOf(each(b.SetClusters.GetExpectedClusters(), federatedClusterOf)...),
+			Token:            b.SetClusters.GetToken(),
 		}
 	case *lockstepv1.ClientFrame_SetRoutes:
 		return history.Command{
@@ -214,7 +216,17 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			AckedThrough: b.SetRoutes.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.SetRoutes.GetHeader().GetSeenThrough()),
 			Table:        routeTableOf(b.SetRoutes.GetTable()),
-			Confirm:      b.SetRoutes.GetConfirm(),
+		}
+	case *lockstepv1.ClientFrame_ActivateCluster:
+		return history.Command{
+			Kind:              history.CommandActivateCluster,
+			Session:           b.ActivateCluster.GetHeader().GetSession(),
+			Sequence:          b.ActivateCluster.GetHeader().GetSequence(),
+			AckedThrough:      b.ActivateCluster.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:       positionOf(b.ActivateCluster.GetHeader().GetSeenThrough()),
+			Table:             routeTableOf(b.ActivateCluster.GetTable()),
+			OldClusterStopped: b.ActivateCluster.GetOldClusterStopped(),
+			First:             b.ActivateCluster.GetFirst(),
 		}
 	case *lockstepv1.ClientFrame_Spread:
 		return history.Command{
@@ -734,11 +746,12 @@ func routeOf(m *lockstepv1.Route) history.Route {
 
 func federatedClusterOf(m *lockstepv1.FederatedCluster) history.FederatedCluster {
 	return history.FederatedCluster{
-		Name:      m.GetName(),
-		Epoch:     m.GetEpoch(),
-		Stage:     m.GetStage(),
-		Addresses: history.ListOf(m.GetAddresses()...),
-		Revision:  m.GetRevision(),
+		Name:            m.GetName(),
+		Epoch:           m.GetEpoch(),
+		Stage:           m.GetStage(),
+		Addresses:       history.ListOf(m.GetAddresses()...),
+		Revision:        m.GetRevision(),
+		FormerAddresses: history.ListOf(m.GetFormerAddresses()...),
 	}
 }
 

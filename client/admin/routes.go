@@ -122,7 +122,7 @@ func (a *Client) getRange(ctx context.Context, request *lockstepv1.GetRange) (Ra
 	return state, err
 }
 
-// InitRoutes makes the cluster the first one of a federation, and the owner of all paths.
+// InitRoutes makes a standalone cluster the first one of a federation, and the owner of all paths.
 func (a *Client) InitRoutes(ctx context.Context, federation string) error {
 	return a.changeRoutes(ctx, "init routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.InitRoutes{Header: h, Federation: federation}
@@ -130,19 +130,49 @@ func (a *Client) InitRoutes(ctx context.Context, federation string) error {
 	})
 }
 
-// SetClusters merges news of clusters into the table.
-func (a *Client) SetClusters(ctx context.Context, federation string, clusters routes.Clusters) error {
+// ClusterUpdate is the argument of SetClusters.
+type ClusterUpdate struct {
+	Federation string
+	Clusters   routes.Clusters
+	// Expected, unless empty, must equal the clusters in the table.
+	Expected routes.Clusters
+	// AboveToken is a lower bound for all later tokens.
+	AboveToken uint64
+}
+
+// SetClusters merges news of clusters into the table. News of its own successor deactivates the cluster.
+func (a *Client) SetClusters(ctx context.Context, u ClusterUpdate) error {
 	return a.changeRoutes(ctx, "set clusters", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		m := &lockstepv1.SetClusters{Header: h, Federation: federation, Clusters: wireTable(&routes.Table{Clusters: clusters}).GetClusters()}
+		m := &lockstepv1.SetClusters{
+			Header: h, Federation: u.Federation, Token: u.AboveToken,
+			Clusters:         wireTable(&routes.Table{Clusters: u.Clusters}).GetClusters(),
+			ExpectedClusters: wireTable(&routes.Table{Clusters: u.Expected}).GetClusters(),
+		}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: m}}
 	})
 }
 
-// SetRoutes merges routes into the table. With confirm, the table must be the merge of those of all clusters: otherwise two clusters
-// may serve one path.
-func (a *Client) SetRoutes(ctx context.Context, table *routes.Table, confirm bool) error {
+// Assertions are facts that no cluster can verify. A false one can give a lock two holders.
+type Assertions struct {
+	// OldClusterStopped asserts that the predecessor's nodes and lock holders have stopped for good.
+	OldClusterStopped bool
+	// First asserts that no cluster of the federation has ever served.
+	First bool
+}
+
+// ActivateCluster lets the cluster that the table names serve. The table must be the merge of all
+// clusters' tables: otherwise two clusters may serve one path.
+func (a *Client) ActivateCluster(ctx context.Context, table *routes.Table, asserted Assertions) error {
+	return a.changeRoutes(ctx, "activate", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m := &lockstepv1.ActivateCluster{Header: h, Table: wireTable(table), OldClusterStopped: asserted.OldClusterStopped, First: asserted.First}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ActivateCluster{ActivateCluster: m}}
+	})
+}
+
+// SetRoutes merges routes into the table of an active cluster.
+func (a *Client) SetRoutes(ctx context.Context, table *routes.Table) error {
 	return a.changeRoutes(ctx, "set routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		m := &lockstepv1.SetRoutes{Header: h, Table: wireTable(table), Confirm: confirm}
+		m := &lockstepv1.SetRoutes{Header: h, Table: wireTable(table)}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: m}}
 	})
 }

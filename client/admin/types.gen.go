@@ -402,6 +402,7 @@ func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) 
 	out.Stage = in.GetStage()
 	out.Addresses = in.GetAddresses()
 	out.Revision = in.GetRevision()
+	out.FormerAddresses = in.GetFormerAddresses()
 	return out
 }
 
@@ -460,6 +461,7 @@ func toFederatedCluster(in *routes.Cluster) (out *lockstepv1.FederatedCluster) {
 	out.Stage = in.Stage
 	out.Addresses = in.Addresses
 	out.Revision = in.Revision
+	out.FormerAddresses = in.FormerAddresses
 	return out
 }
 

@@ -30,7 +30,7 @@ func StartFederation(tb testing.TB, cfg nodestest.Config, names ...string) *Fede
 		f.StartCluster(tb, name)
 	}
 	f.Operator = f.NewOperator(tb, names[0])
-	require.NoError(tb, f.Operator.Init(tb.Context(), nodestest.Name))
+	require.NoError(tb, f.Operator.Activate(tb.Context(), names[0], federation.ActivateOptions{First: true}))
 	for _, name := range names[1:] {
 		_, err := f.Operator.Add(tb.Context(), f.Clusters[name].Addresses(), federation.SyncOptions{})
 		require.NoError(tb, err)
@@ -63,6 +63,12 @@ func (f *Federation) NewOperator(tb testing.TB, home string) *federation.Operato
 	o := federation.New(c)
 	tb.Cleanup(o.Close)
 	return o
+}
+
+// Activate activates a wiped or restored cluster through the cluster home. Its predecessor must have stopped.
+func (f *Federation) Activate(tb testing.TB, home, name string) {
+	tb.Helper()
+	require.NoError(tb, f.NewOperator(tb, home).Activate(tb.Context(), name, federation.ActivateOptions{OldClusterStopped: true}))
 }
 
 // Move moves a namespace or "/".

@@ -176,11 +176,12 @@ data directory. Then name the highest token that any resource has seen with --ab
 		time.Sleep(time.Second) // another restore of this backup must get tokens of its own: see recovery.Next
 		switch {
 		case table != nil:
-			defer notef(stderr, "the cluster belongs to federation %s, and SERVES NO PATH until you confirm its routes. "+
-				"When it runs: lockstep routes sync --from CLUSTER, with a cluster that was not restored; see docs/scaling.md", table.Federation)
+			defer notef(stderr, "the cluster belongs to federation %s, and SERVES NO PATH until you activate it. "+
+				"When it runs: lockstep routes activate %s; see docs/scaling.md", table.Federation, s.Cluster)
 		case s.Federation != "":
-			defer notef(stderr, "the backup is older than federation %s, and the cluster SERVES NO PATH until you confirm its routes. "+
-				"When it runs: lockstep routes add %s, at another cluster; see docs/scaling.md", s.Federation, s.AdvertiseAddress())
+			defer notef(stderr, "the backup is older than federation %s, and the cluster SERVES NO PATH until you activate it. "+
+				"When it runs: lockstep routes activate %s --address %s, at another cluster; see docs/scaling.md",
+				s.Federation, s.Cluster, s.AdvertiseAddress())
 		}
 		if *format != render.Table {
 			return render.Document(stdout, *format, struct {

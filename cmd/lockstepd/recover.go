@@ -149,8 +149,9 @@ What to do next:
 `, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.Kept.Explain(keepLeases), configFlag(file))
 	if err == nil && (s.Federation != "" || have.Engine.Routes() != nil) {
 		_, err = fmt.Fprint(out, `
-The cluster belongs to a federation, and SERVES NO PATH until you confirm its routes. After step 1,
-and again after step 3 for the new addresses:  lockstep routes sync
+The cluster belongs to a federation, and SERVES NO PATH until you activate it.
+After step 1:  lockstep routes activate CLUSTER
+After step 3, for the new addresses:  lockstep routes sync
 `)
 	}
 	return err

@@ -23,7 +23,7 @@ func StartFederation(t testing.TB, o Options, names ...string) Federation {
 	o.Serve = slices.Concat(o.Serve, localcluster.FederationFlags(FederationName))
 	o.Name = names[0]
 	first := StartCluster(t, o)
-	first.Must(t, "routes", "init", FederationName, "--first")
+	first.Must(t, "routes", "activate", o.Name, "--first")
 	f := Federation{o.Name: first}
 	for _, name := range names[1:] {
 		o.Name, o.Beside = name, first

@@ -68,7 +68,7 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 	requests, responses := typeOf(m.Input()), typeOf(m.Output())
 	to.request = frameOf(requests.New().Interface()).BodyName()
 	switch m.Name() {
-	case "SetACL", "SetClusters", "SetRoutes", "CopyValues":
+	case "SetACL", "SetClusters", "SetRoutes", "ActivateCluster", "CopyValues":
 		to.maxBytes = maxOperatorBody
 	case "Watch":
 		to.maxBytes = maxWatchBody

@@ -11,76 +11,78 @@ import (
 // It has the fields of the bodies of lockstep.v1.ClientFrame, whose comments describe them.
 // The kind determines which fields are set; all others are zero.
 type Command struct {
-	Kind         CommandKind            `json:"kind,omitzero"`
-	TTL          time.Duration          `json:"ttl_ns,omitzero"`
-	Grace        time.Duration          `json:"grace_ns,omitzero"`
-	Label        string                 `json:"label,omitzero"`
-	Outers       List[Outer]            `json:"outers,omitzero"`
-	Session      uint64                 `json:"session,omitzero"`
-	Sequence     uint64                 `json:"sequence,omitzero"`
-	AckedThrough uint64                 `json:"acked,omitzero"`
-	SeenThrough  Position               `json:"seen,omitzero"`
-	Owner        uint64                 `json:"owner,omitzero"`
-	Path         string                 `json:"path,omitzero"`
-	Mode         Mode                   `json:"mode,omitzero"`
-	Wait         time.Duration          `json:"wait_ns,omitzero"`
-	Hold         time.Duration          `json:"hold_ns,omitzero"`
-	Delay        time.Duration          `json:"delay_ns,omitzero"`
-	Permits      uint32                 `json:"permits,omitzero"`
-	Of           uint32                 `json:"of,omitzero"`
-	Priority     uint32                 `json:"priority,omitzero"`
-	Persistent   bool                   `json:"persistent,omitzero"`
-	And          List[LockRequest]      `json:"and,omitzero"`
-	Token        uint64                 `json:"token,omitzero,string"`
-	Target       uint64                 `json:"target,omitzero"`
-	Policy       Policy                 `json:"policy,omitzero"`
-	Scheme       Scheme                 `json:"scheme,omitzero"`
-	Step         time.Duration          `json:"step_ns,omitzero"`
-	Seed         uint64                 `json:"seed,omitzero,string"`
-	Data         string                 `json:"data,omitzero"`
-	Version      uint64                 `json:"version,omitzero,string"`
-	Ephemeral    bool                   `json:"ephemeral,omitzero"`
-	Now          bool                   `json:"now,omitzero"`
-	Number       uint64                 `json:"number,omitzero"`
-	ACL          ACL                    `json:"acl,omitzero"`
-	AllowLockout bool                   `json:"allow_lockout,omitzero"`
-	Nonce        uint64                 `json:"nonce,omitzero,string"`
-	Adopter      uint64                 `json:"adopter,omitzero,string"`
-	Keys         List[KeyChange]        `json:"keys,omitzero"`
-	IsRetry      bool                   `json:"is_retry,omitzero"`
-	Federation   string                 `json:"federation,omitzero"`
-	Clusters     List[FederatedCluster] `json:"clusters,omitzero"`
-	Table        RouteTable             `json:"table,omitzero"`
-	Confirm      bool                   `json:"confirm,omitzero"`
-	Range        Range                  `json:"range,omitzero"`
-	To           string                 `json:"to,omitzero"`
-	For          time.Duration          `json:"for_ns,omitzero"`
-	Values       List[CopiedValue]      `json:"values,omitzero"`
-	Digest       uint64                 `json:"digest,omitzero,string"`
-	Recopies     uint64                 `json:"recopies,omitzero"`
-	AllowLoss    bool                   `json:"allow_loss,omitzero"`
-	Limits       List[RateLimit]        `json:"limits,omitzero"`
-	RequestID    string                 `json:"request_id,omitzero"`
-	Withdraw     bool                   `json:"withdraw,omitzero"`
-	Key          string                 `json:"key,omitzero"`
-	ID           string                 `json:"id,omitzero"`
-	Schedule     string                 `json:"schedule,omitzero"`
-	TimeZone     string                 `json:"time_zone,omitzero"`
-	StartTime    string                 `json:"start_time,omitzero"`
-	NonceHash    string                 `json:"nonce_hash,omitzero"`
-	Host         string                 `json:"host,omitzero"`
-	Retry        bool                   `json:"retry,omitzero"`
-	Rerun        bool                   `json:"rerun,omitzero"`
-	RetentionMs  uint64                 `json:"retention_ms,omitzero"`
-	Outcome      RunState               `json:"outcome,omitzero"`
-	ClearFloor   bool                   `json:"clear_floor,omitzero"`
-	ForHold      bool                   `json:"for_hold,omitzero"`
-	Stale        time.Duration          `json:"stale_ns,omitzero"`
-	Limit        uint32                 `json:"limit,omitzero"`
-	AfterPath    string                 `json:"after_path,omitzero"`
-	AfterNumber  uint64                 `json:"after_number,omitzero"`
-	Exact        bool                   `json:"exact,omitzero"`
-	AfterID      string                 `json:"after_id,omitzero"`
+	Kind              CommandKind            `json:"kind,omitzero"`
+	TTL               time.Duration          `json:"ttl_ns,omitzero"`
+	Grace             time.Duration          `json:"grace_ns,omitzero"`
+	Label             string                 `json:"label,omitzero"`
+	Outers            List[Outer]            `json:"outers,omitzero"`
+	Session           uint64                 `json:"session,omitzero"`
+	Sequence          uint64                 `json:"sequence,omitzero"`
+	AckedThrough      uint64                 `json:"acked,omitzero"`
+	SeenThrough       Position               `json:"seen,omitzero"`
+	Owner             uint64                 `json:"owner,omitzero"`
+	Path              string                 `json:"path,omitzero"`
+	Mode              Mode                   `json:"mode,omitzero"`
+	Wait              time.Duration          `json:"wait_ns,omitzero"`
+	Hold              time.Duration          `json:"hold_ns,omitzero"`
+	Delay             time.Duration          `json:"delay_ns,omitzero"`
+	Permits           uint32                 `json:"permits,omitzero"`
+	Of                uint32                 `json:"of,omitzero"`
+	Priority          uint32                 `json:"priority,omitzero"`
+	Persistent        bool                   `json:"persistent,omitzero"`
+	And               List[LockRequest]      `json:"and,omitzero"`
+	Token             uint64                 `json:"token,omitzero,string"`
+	Target            uint64                 `json:"target,omitzero"`
+	Policy            Policy                 `json:"policy,omitzero"`
+	Scheme            Scheme                 `json:"scheme,omitzero"`
+	Step              time.Duration          `json:"step_ns,omitzero"`
+	Seed              uint64                 `json:"seed,omitzero,string"`
+	Data              string                 `json:"data,omitzero"`
+	Version           uint64                 `json:"version,omitzero,string"`
+	Ephemeral         bool                   `json:"ephemeral,omitzero"`
+	Now               bool                   `json:"now,omitzero"`
+	Number            uint64                 `json:"number,omitzero"`
+	ACL               ACL                    `json:"acl,omitzero"`
+	AllowLockout      bool                   `json:"allow_lockout,omitzero"`
+	Nonce             uint64                 `json:"nonce,omitzero,string"`
+	Adopter           uint64                 `json:"adopter,omitzero,string"`
+	Keys              List[KeyChange]        `json:"keys,omitzero"`
+	IsRetry           bool                   `json:"is_retry,omitzero"`
+	Federation        string                 `json:"federation,omitzero"`
+	Clusters          List[FederatedCluster] `json:"clusters,omitzero"`
+	ExpectedClusters  List[FederatedCluster] `json:"expected_clusters,omitzero"`
+	Table             RouteTable             `json:"table,omitzero"`
+	OldClusterStopped bool                   `json:"old_cluster_stopped,omitzero"`
+	First             bool                   `json:"first,omitzero"`
+	Range             Range                  `json:"range,omitzero"`
+	To                string                 `json:"to,omitzero"`
+	For               time.Duration          `json:"for_ns,omitzero"`
+	Values            List[CopiedValue]      `json:"values,omitzero"`
+	Digest            uint64                 `json:"digest,omitzero,string"`
+	Recopies          uint64                 `json:"recopies,omitzero"`
+	AllowLoss         bool                   `json:"allow_loss,omitzero"`
+	Limits            List[RateLimit]        `json:"limits,omitzero"`
+	RequestID         string                 `json:"request_id,omitzero"`
+	Withdraw          bool                   `json:"withdraw,omitzero"`
+	Key               string                 `json:"key,omitzero"`
+	ID                string                 `json:"id,omitzero"`
+	Schedule          string                 `json:"schedule,omitzero"`
+	TimeZone          string                 `json:"time_zone,omitzero"`
+	StartTime         string                 `json:"start_time,omitzero"`
+	NonceHash         string                 `json:"nonce_hash,omitzero"`
+	Host              string                 `json:"host,omitzero"`
+	Retry             bool                   `json:"retry,omitzero"`
+	Rerun             bool                   `json:"rerun,omitzero"`
+	RetentionMs       uint64                 `json:"retention_ms,omitzero"`
+	Outcome           RunState               `json:"outcome,omitzero"`
+	ClearFloor        bool                   `json:"clear_floor,omitzero"`
+	ForHold           bool                   `json:"for_hold,omitzero"`
+	Stale             time.Duration          `json:"stale_ns,omitzero"`
+	Limit             uint32                 `json:"limit,omitzero"`
+	AfterPath         string                 `json:"after_path,omitzero"`
+	AfterNumber       uint64                 `json:"after_number,omitzero"`
+	Exact             bool                   `json:"exact,omitzero"`
+	AfterID           string                 `json:"after_id,omitzero"`
 	// Checked means that a write requires the current value to have Version.
 	Checked bool `json:"checked,omitzero"`
 	// Hierarchy is what set-rules does to the hierarchy.
@@ -131,26 +133,27 @@ const (
 	CommandInitRoutes          CommandKind = 24
 	CommandSetClusters         CommandKind = 25
 	CommandSetRoutes           CommandKind = 26
-	CommandSpread              CommandKind = 27
-	CommandDrain               CommandKind = 28
-	CommandCopyValues          CommandKind = 29
-	CommandTransferRange       CommandKind = 30
-	CommandAcceptRange         CommandKind = 31
-	CommandTakePermits         CommandKind = 32
-	CommandResetLimiter        CommandKind = 33
-	CommandStartRun            CommandKind = 34
-	CommandFinishRun           CommandKind = 35
-	CommandDeleteRun           CommandKind = 36
-	CommandBindSession         CommandKind = 37
-	CommandGetSession          CommandKind = 38
-	CommandValidate            CommandKind = 39
-	CommandListLocks           CommandKind = 40
-	CommandListSessions        CommandKind = 41
-	CommandListWaiters         CommandKind = 42
-	CommandGetStatus           CommandKind = 43
-	CommandGetLock             CommandKind = 44
-	CommandGetRun              CommandKind = 45
-	CommandListRuns            CommandKind = 46
+	CommandActivateCluster     CommandKind = 27
+	CommandSpread              CommandKind = 28
+	CommandDrain               CommandKind = 29
+	CommandCopyValues          CommandKind = 30
+	CommandTransferRange       CommandKind = 31
+	CommandAcceptRange         CommandKind = 32
+	CommandTakePermits         CommandKind = 33
+	CommandResetLimiter        CommandKind = 34
+	CommandStartRun            CommandKind = 35
+	CommandFinishRun           CommandKind = 36
+	CommandDeleteRun           CommandKind = 37
+	CommandBindSession         CommandKind = 38
+	CommandGetSession          CommandKind = 39
+	CommandValidate            CommandKind = 40
+	CommandListLocks           CommandKind = 41
+	CommandListSessions        CommandKind = 42
+	CommandListWaiters         CommandKind = 43
+	CommandGetStatus           CommandKind = 44
+	CommandGetLock             CommandKind = 45
+	CommandGetRun              CommandKind = 46
+	CommandListRuns            CommandKind = 47
 )
 
 var commandKindNames = names{
@@ -180,6 +183,7 @@ var commandKindNames = names{
 	CommandInitRoutes:          "init-routes",
 	CommandSetClusters:         "set-clusters",
 	CommandSetRoutes:           "set-routes",
+	CommandActivateCluster:     "activate-cluster",
 	CommandSpread:              "spread",
 	CommandDrain:               "drain",
 	CommandCopyValues:          "copy-values",
@@ -498,11 +502,12 @@ type Route struct {
 
 // FederatedCluster is lockstep.v1.FederatedCluster, whose comments describe the fields.
 type FederatedCluster struct {
-	Name      string       `json:"name,omitzero"`
-	Epoch     uint64       `json:"epoch,omitzero"`
-	Stage     uint32       `json:"stage,omitzero"`
-	Addresses List[string] `json:"addresses,omitzero"`
-	Revision  uint32       `json:"revision,omitzero"`
+	Name            string       `json:"name,omitzero"`
+	Epoch           uint64       `json:"epoch,omitzero"`
+	Stage           uint32       `json:"stage,omitzero"`
+	Addresses       List[string] `json:"addresses,omitzero"`
+	Revision        uint32       `json:"revision,omitzero"`
+	FormerAddresses List[string] `json:"former_addresses,omitzero"`
 }
 
 // RouteTable is lockstep.v1.RouteTable, whose comments describe the fields.

@@ -123,7 +123,7 @@ func validPath(path string) bool {
 // The model takes tables and lists of clusters as valid. Package routes has its own tests for their form.
 
 func invalidNames(c *history.Command) bool { return c.Federation == "" || c.Cluster == "" }
-func lacksRoutes(c *history.Command) bool  { return c.Table.Routes == "" }
+func lacksRoutes(c *history.Command) bool  { return c.Table.Routes == "" && !c.First }
 
 func invalidSpread(c *history.Command) bool {
 	return c.Path == "/redis" || !validRange(history.Range{Path: c.Path, Slots: Slots})

@@ -33,6 +33,11 @@ func (s *Service) misrouted(x *session, c *history.Command) history.Result {
 		for _, want := range append([]history.LockRequest{{Path: c.Path}}, c.And.Items()...) {
 			uses = append(uses, use{want.Path, cmp.Or(s.locks[want.Path], &lock{}).of(x, c.Owner) == nil})
 		}
+	case history.CommandSetACL, history.CommandSetRules, history.CommandSetClusters, history.CommandSetRoutes,
+		history.CommandActivateCluster, history.CommandCopyValues:
+		if s.table.clusters[s.table.cluster].Stage%stages == stageRemoved {
+			return s.reject(history.ReasonRoutes)
+		}
 	case history.CommandSetValue:
 		uses = append(uses, use{c.Path, c.Token == 0})
 	case history.CommandChangeKeys:

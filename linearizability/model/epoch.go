@@ -16,6 +16,7 @@ import (
 // A session's holds may have been extended, so they last for at least its TTL.
 func (s *Service) Renew(e history.Epoch) {
 	s.lastToken = e.FirstToken - 1
+	s.restored = true
 	s.unconfirm(e)
 	for id, x := range s.sessions {
 		if len(x.grants) == 0 {

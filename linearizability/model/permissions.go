@@ -112,7 +112,8 @@ func (s *Service) authorize(x *session, c *history.Command) history.Result {
 			return history.Result{} // it left the lock behind
 		}
 	case history.CommandSetACL, history.CommandInitRoutes, history.CommandSetClusters, history.CommandSetRoutes, history.CommandSpread,
-		history.CommandDrain, history.CommandCopyValues, history.CommandTransferRange, history.CommandAcceptRange:
+		history.CommandDrain, history.CommandCopyValues, history.CommandTransferRange, history.CommandAcceptRange,
+		history.CommandActivateCluster:
 		path = everything
 	}
 	if permission == 0 || s.acl.May(x.principal, permission, path) {

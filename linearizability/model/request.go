@@ -10,25 +10,26 @@ var requests = map[history.CommandKind]struct {
 	// permission is what the request needs at its path. Whoever only gives something back needs none.
 	permission history.Permissions
 }{
-	history.CommandEndSession:     {perform: (*Service).endSession},
-	history.CommandAcquire:        {perform: (*Service).acquire, invalid: invalidAcquire, permission: history.Acquire},
-	history.CommandConvert:        {perform: (*Service).convert, invalid: invalidConvert, permission: history.Acquire},
-	history.CommandExtend:         {perform: (*Service).extend, invalid: invalidExtend, permission: history.Acquire},
-	history.CommandRelease:        {perform: (*Service).release, invalid: namesNoGrant},
-	history.CommandCancel:         {perform: (*Service).cancel, invalid: invalidCancel},
-	history.CommandSetValue:       {perform: (*Service).setValue, invalid: invalidValue, permission: history.Write},
-	history.CommandSetRules:       {perform: (*Service).setRules, invalid: invalidRules, permission: history.Admin},
-	history.CommandSetACL:         {perform: (*Service).setACL, invalid: invalidACL, permission: history.Admin},
-	history.CommandRevoke:         {perform: (*Service).revoke, invalid: invalidRevoke, permission: history.Force},
-	history.CommandRevocationSeen: {perform: (*Service).revocationSeen, invalid: invalidNumber},
-	history.CommandInitRoutes:     {perform: (*Service).initRoutes, invalid: invalidNames, permission: history.Admin},
-	history.CommandSetClusters:    {perform: (*Service).setClusters, permission: history.Admin},
-	history.CommandSetRoutes:      {perform: (*Service).setRoutes, invalid: lacksRoutes, permission: history.Admin},
-	history.CommandSpread:         {perform: (*Service).spread, invalid: invalidSpread, permission: history.Admin},
-	history.CommandDrain:          {perform: (*Service).keepDrain, invalid: invalidDrain, permission: history.Admin},
-	history.CommandCopyValues:     {perform: (*Service).copyValues, invalid: invalidCopy, permission: history.Admin},
-	history.CommandAcceptRange:    {perform: (*Service).acceptRange, invalid: invalidRange, permission: history.Admin},
-	history.CommandTransferRange:  {perform: (*Service).transferRange, invalid: invalidNumber, permission: history.Admin},
+	history.CommandEndSession:      {perform: (*Service).endSession},
+	history.CommandAcquire:         {perform: (*Service).acquire, invalid: invalidAcquire, permission: history.Acquire},
+	history.CommandConvert:         {perform: (*Service).convert, invalid: invalidConvert, permission: history.Acquire},
+	history.CommandExtend:          {perform: (*Service).extend, invalid: invalidExtend, permission: history.Acquire},
+	history.CommandRelease:         {perform: (*Service).release, invalid: namesNoGrant},
+	history.CommandCancel:          {perform: (*Service).cancel, invalid: invalidCancel},
+	history.CommandSetValue:        {perform: (*Service).setValue, invalid: invalidValue, permission: history.Write},
+	history.CommandSetRules:        {perform: (*Service).setRules, invalid: invalidRules, permission: history.Admin},
+	history.CommandSetACL:          {perform: (*Service).setACL, invalid: invalidACL, permission: history.Admin},
+	history.CommandRevoke:          {perform: (*Service).revoke, invalid: invalidRevoke, permission: history.Force},
+	history.CommandRevocationSeen:  {perform: (*Service).revocationSeen, invalid: invalidNumber},
+	history.CommandInitRoutes:      {perform: (*Service).initRoutes, invalid: invalidNames, permission: history.Admin},
+	history.CommandSetClusters:     {perform: (*Service).setClusters, permission: history.Admin},
+	history.CommandActivateCluster: {perform: (*Service).activateCluster, invalid: lacksRoutes, permission: history.Admin},
+	history.CommandSetRoutes:       {perform: (*Service).setRoutes, invalid: lacksRoutes, permission: history.Admin},
+	history.CommandSpread:          {perform: (*Service).spread, invalid: invalidSpread, permission: history.Admin},
+	history.CommandDrain:           {perform: (*Service).keepDrain, invalid: invalidDrain, permission: history.Admin},
+	history.CommandCopyValues:      {perform: (*Service).copyValues, invalid: invalidCopy, permission: history.Admin},
+	history.CommandAcceptRange:     {perform: (*Service).acceptRange, invalid: invalidRange, permission: history.Admin},
+	history.CommandTransferRange:   {perform: (*Service).transferRange, invalid: invalidNumber, permission: history.Admin},
 }
 
 // request executes each request of a session once. A retry with the same sequence gets the same
@@ -73,6 +74,9 @@ func body(c *history.Command) history.Command {
 	b.Sequence = 0
 	b.AckedThrough = 0
 	b.SeenThrough = history.Position{}
+	if c.Kind == history.CommandActivateCluster {
+		b.Token = 0 // the leader adds it
+	}
 	return b
 }
 

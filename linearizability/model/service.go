@@ -10,6 +10,8 @@ import (
 // Service is the lock service. It is not safe for concurrent use.
 type Service struct {
 	limits history.Limits
+	// restored is set after the first epoch.
+	restored bool
 
 	// index and term belong to the current or last entry, now is its log time.
 	index uint64

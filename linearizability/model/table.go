@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -72,8 +73,11 @@ func (t *table) learn(news ...history.FederatedCluster) {
 		old := t.clusters[c.Name]
 		c.Epoch = max(c.Epoch, old.Epoch)
 		c.Stage = max(c.Stage, old.Stage)
-		if old.Revision > c.Revision || old.Revision == c.Revision && slices.Compare(old.Addresses.Items(), c.Addresses.Items()) > 0 {
+		order := cmp.Or(cmp.Compare(old.Revision, c.Revision), slices.Compare(old.Addresses.Items(), c.Addresses.Items()),
+			slices.Compare(old.FormerAddresses.Items(), c.FormerAddresses.Items()))
+		if order > 0 {
 			c.Addresses, c.Revision = old.Addresses, old.Revision
+			c.FormerAddresses = old.FormerAddresses
 		}
 		t.clusters[c.Name] = c
 	}
@@ -88,18 +92,33 @@ func (s *Service) tableFor(c *history.Command) *table {
 	return &table{federation: c.Federation, cluster: c.Cluster, clusters: self, routes: Routes{}}
 }
 
-// initRoutes makes the cluster the owner of all paths, unless it knows of a route or of another cluster.
+// listing returns a table with only these clusters.
+func listing(clusters history.List[history.FederatedCluster]) *table {
+	t := &table{clusters: map[string]history.FederatedCluster{}}
+	t.learn(clusters.Items()...)
+	return t
+}
+
+// matches reports whether the routes of another table may be merged into t.
+func (t *table) matches(other history.RouteTable) bool {
+	return t != nil && t.federation == other.Federation && t.agrees(listing(other.Clusters))
+}
+
+// initRoutes makes a standalone cluster the owner of all paths.
 func (s *Service) initRoutes(x *session, c *history.Command) history.Result {
-	next := s.tableFor(c)
-	if next.federation != c.Federation || len(next.routes) > 0 || len(next.clusters) > 1 {
+	if s.table != nil {
 		return s.reject(history.ReasonRoutes)
 	}
+	return s.ownEverything(x, s.tableFor(c))
+}
+
+func (s *Service) ownEverything(x *session, next *table) history.Result {
 	next.confirmed = true
 	next.routes.put(history.Range{Path: everything}, Owner{Cluster: next.cluster})
 	return s.putTable(x, everything, next, 0 /* counter */)
 }
 
-// setClusters rejects the news that the cluster has a successor, or that it is removed although it owns something.
+// setClusters deactivates a cluster that has a successor, and rejects the removal of one that owns something.
 func (s *Service) setClusters(x *session, c *history.Command) history.Result {
 	if s.table == nil || s.table.federation != c.Federation {
 		return s.reject(history.ReasonRoutes)
@@ -110,27 +129,61 @@ func (s *Service) setClusters(x *session, c *history.Command) history.Result {
 	for _, d := range next.routes {
 		owner = owner || slices.ContainsFunc(d.slots[:], next.stores)
 	}
-	if self.Epoch != s.table.clusters[next.cluster].Epoch || owner && self.Stage%stages == stageRemoved {
+	switch {
+	case c.ExpectedClusters != "" && !maps.Equal(listing(c.ExpectedClusters).clusters, s.table.clusters):
+		return s.reject(history.ReasonRoutes)
+	case self.Epoch != s.table.clusters[next.cluster].Epoch:
+		next = s.table.clone()
+		next.confirmed = false
+	case owner && self.Stage%stages == stageRemoved:
 		return s.reject(history.ReasonRoutes)
 	}
-	return s.putTable(x, everything, next, 0 /* counter */)
+	return s.putTable(x, everything, next, c.Token)
 }
 
-// setRoutes merges routes. It takes no path from the cluster, and draws a new number for those that arrive.
-func (s *Service) setRoutes(x *session, c *history.Command) history.Result {
-	old, told := s.table, &table{clusters: map[string]history.FederatedCluster{}, routes: RoutesOf(c.Table)}
-	told.learn(c.Table.Clusters.Items()...)
-	switch {
-	case old == nil || old.federation != c.Table.Federation || !old.agrees(told):
-		return s.reject(history.ReasonRoutes)
-	case c.Confirm && old.confirmed:
-		return s.done()
-	case !c.Confirm && (!old.confirmed || !c.Table.Confirmed):
+// activateCluster confirms the table. A cluster that has a predecessor or data needs an assertion.
+func (s *Service) activateCluster(x *session, c *history.Command) history.Result {
+	old, told := s.table, RoutesOf(c.Table)
+	if !old.matches(c.Table) || c.Table.Cluster != old.cluster {
 		return s.reject(history.ReasonRoutes)
 	}
-	next, counter := old.clone(), max(s.lastToken, c.Table.Counter, told.routes.highest())
+	if old.confirmed {
+		return s.done()
+	}
+	if c.First && (len(old.routes) > 0 || len(old.clusters) > 1) {
+		return s.reject(history.ReasonRoutes)
+	}
+	if c.OldClusterStopped {
+		if c.First {
+			told = Routes{}
+			told.put(history.Range{Path: everything}, Owner{Cluster: old.cluster})
+		}
+		return s.mergeRoutes(x, told, max(c.Table.Counter, c.Token))
+	}
+	inherits := slices.ContainsFunc(c.Table.Routes.Items(), func(r history.Route) bool { return r.Cluster == old.cluster })
+	hasData := len(s.records) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(s.locks)), (*lock).used)
+	switch {
+	case inherits, len(old.routes) > 0, c.First && s.restored, !c.First && hasData:
+		return s.reject(history.ReasonRoutes)
+	case c.First:
+		return s.ownEverything(x, old.clone())
+	}
+	return s.mergeRoutes(x, told, c.Table.Counter)
+}
+
+func (s *Service) setRoutes(x *session, c *history.Command) history.Result {
+	if !s.table.matches(c.Table) || !s.table.confirmed || !c.Table.Confirmed {
+		return s.reject(history.ReasonRoutes)
+	}
+	return s.mergeRoutes(x, RoutesOf(c.Table), c.Table.Counter)
+}
+
+// mergeRoutes takes no path from the cluster, and draws a new number for those that arrive.
+func (s *Service) mergeRoutes(x *session, told Routes, counter uint64) history.Result {
+	old, next := s.table, s.table.clone()
+	counter = max(s.lastToken, counter, told.highest())
 	next.confirmed = true
-	next.routes = old.routes.Merge(told.routes)
+	next.routes = old.routes.Merge(told)
 	for namespace, d := range next.routes {
 		for slot, o := range d.slots {
 			switch before := old.routes.At(namespace, slot); {
@@ -169,12 +222,12 @@ func (s *Service) putTable(x *session, path string, next *table, counter uint64)
 	maps.DeleteFunc(next.routes, func(namespace string, d *division) bool {
 		return namespace != everything && *d == *next.routes[everything]
 	})
+	s.lastToken = max(s.lastToken, counter, next.routes.highest())
 	old := s.table
 	if old != nil && old.confirmed == next.confirmed && maps.Equal(old.clusters, next.clusters) && old.routes.Equal(next.routes) {
 		return s.done()
 	}
 	s.table = next
-	s.lastToken = max(s.lastToken, counter, next.routes.highest())
 	if s.drain.number != 0 && (!old.agrees(next) || !s.mayGive(s.drain.of, s.drain.to)) {
 		s.drain = drain{}
 	}

@@ -49,6 +49,10 @@ func (a *asked) asks(c *history.Command) bool {
 		sent := a.command
 		sent.Cluster = c.Cluster // the node adds it
 		return sent == *c
+	case history.CommandActivateCluster:
+		sent := a.command
+		sent.Token = c.Token // the leader adds it
+		return sent == *c
 	case history.CommandStartRun:
 		sent := a.command
 		sent.StartTime = c.StartTime // the leader adds it

@@ -17,7 +17,10 @@ func routeChanges(c *routes.Change) string {
 		news = append(news, "federation "+c.After.Federation)
 	}
 	if c.After.Confirmed && !before.Confirmed {
-		news = append(news, "confirmed")
+		news = append(news, "activated")
+	}
+	if before.Confirmed && !c.After.Confirmed {
+		news = append(news, "deactivated by its successor")
 	}
 	for _, cluster := range c.After.Clusters {
 		switch old, known := before.Clusters.Find(cluster.Name); {

@@ -12,7 +12,7 @@ func TestChangeOfRoutesNamesOnlyWhatIsNew(t *testing.T) {
 	before := routes.Table{Federation: "f", Confirmed: true, Clusters: routes.Clusters{{Name: "a"}}, Routes: routes.Routes{
 		{Range: routes.Range{Prefix: "/"}, Cluster: "a"}, {Range: routes.Range{Prefix: "/x", Slots: routes.Slots}, Cluster: "a"},
 	}}
-	assert.Equal(t, "federation f; confirmed; cluster a is active; / belongs to a; /x (slots 0-255) belongs to a",
+	assert.Equal(t, "federation f; activated; cluster a is active; / belongs to a; /x (slots 0-255) belongs to a",
 		routeChanges(&routes.Change{After: &before}))
 
 	after := before

@@ -49,6 +49,8 @@ type Config struct {
 	Nodes int
 	// Name is the name of the cluster instead of the constant Name. It also begins the names of the nodes instead of "n".
 	Name string
+	// NodePrefix, if set, begins the node names instead, so that two clusters can have the same Name.
+	NodePrefix string
 	// Beside, if not nil, is another cluster, whose network and clocks this one shares.
 	Beside *Cluster
 	// Tune, if not nil, changes the configuration of each node before each start.
@@ -126,7 +128,7 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 		c.net, c.clocks = cfg.Beside.net, cfg.Beside.clocks
 	}
 	for i := range cfg.Nodes {
-		name := fmt.Sprintf("%s%d", cmp.Or(cfg.Name, "n"), i+1)
+		name := fmt.Sprintf("%s%d", cmp.Or(cfg.NodePrefix, cfg.Name, "n"), i+1)
 		c.nodes[name] = &member{name: name, id: name, host: c.net.Host(name, simnet.AsNode(name)), store: memstore.New()}
 	}
 	tb.Cleanup(c.Stop)
@@ -171,7 +173,7 @@ func (c *Cluster) Store(name string) *memstore.Store { return c.nodes[name].stor
 // whose name is returned too.
 func (c *Cluster) Client(principal string) (network transport.Network, host string) {
 	c.hosts++
-	host = fmt.Sprintf("client-%s%d", c.cfg.Name, c.hosts)
+	host = fmt.Sprintf("client-%s%d", cmp.Or(c.cfg.NodePrefix, c.cfg.Name), c.hosts)
 	return c.net.Host(host, simnet.AsClient(principal)), host
 }
 

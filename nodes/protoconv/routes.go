@@ -13,6 +13,7 @@ import (
 //lockstep:copy CopiedValue(*engine.CopiedValue) *lockstepv1.CopiedValue
 //lockstep:copy RangeSummary(*engine.RangeSummary) *lockstepv1.RangeState Served=- Drain=- Locks=- Page=- More=-
 //lockstep:copy fromInitRoutes(*lockstepv1.InitRoutes) *engine.InitRoutes Cluster=-
+//lockstep:copy fromActivateCluster(*lockstepv1.ActivateCluster) *engine.ActivateCluster Token=-
 
 // PartialRoutes returns the table that must accompany a read of a prefix because other clusters have parts of it, and otherwise nil.
 func PartialRoutes(view *engine.FilteredView, prefix string) *lockstepv1.RouteTable {

@@ -493,6 +493,7 @@ func toFederatedCluster(in *routes.Cluster) (out *lockstepv1.FederatedCluster) {
 	out.Stage = in.Stage
 	out.Addresses = in.Addresses
 	out.Revision = in.Revision
+	out.FormerAddresses = in.FormerAddresses
 	return out
 }
 
@@ -637,6 +638,62 @@ func fromInitRoutes(in *lockstepv1.InitRoutes) (out *engine.InitRoutes) {
 	out = new(engine.InitRoutes)
 	out.Request = fromHeader(in.GetHeader())
 	out.Federation = in.GetFederation()
+	return out
+}
+
+// fromFederatedCluster translates *lockstepv1.FederatedCluster to routes.Cluster.
+func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) {
+	out.Name = in.GetName()
+	out.Epoch = in.GetEpoch()
+	out.Stage = in.GetStage()
+	out.Addresses = in.GetAddresses()
+	out.Revision = in.GetRevision()
+	out.FormerAddresses = in.GetFormerAddresses()
+	return out
+}
+
+// fromRoute translates *lockstepv1.Route to routes.Route.
+func fromRoute(in *lockstepv1.Route) (out routes.Route) {
+	out.Range = FromRange(in.GetRange())
+	out.Cluster = in.GetCluster()
+	out.Number = in.GetNumber()
+	out.Source = in.GetSource()
+	out.Digest = in.GetDigest()
+	out.Arrival = in.GetArrival()
+	return out
+}
+
+// fromRouteTable translates *lockstepv1.RouteTable to routes.Table.
+func fromRouteTable(in *lockstepv1.RouteTable) (out routes.Table) {
+	out.Federation = in.GetFederation()
+	out.Cluster = in.GetCluster()
+	out.Confirmed = in.GetConfirmed()
+	out.Counter = in.GetCounter()
+	if list := in.GetClusters(); len(list) > 0 {
+		out.Clusters = make(routes.Clusters, len(list))
+		for i := range list {
+			out.Clusters[i] = fromFederatedCluster(list[i])
+		}
+	}
+	if list := in.GetRoutes(); len(list) > 0 {
+		out.Routes = make(routes.Routes, len(list))
+		for i := range list {
+			out.Routes[i] = fromRoute(list[i])
+		}
+	}
+	return out
+}
+
+// fromActivateCluster translates *lockstepv1.ActivateCluster to *engine.ActivateCluster.
+func fromActivateCluster(in *lockstepv1.ActivateCluster) (out *engine.ActivateCluster) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.ActivateCluster)
+	out.Request = fromHeader(in.GetHeader())
+	out.Table = fromRouteTable(in.GetTable())
+	out.OldClusterStopped = in.GetOldClusterStopped()
+	out.First = in.GetFirst()
 	return out
 }
 
@@ -1168,16 +1225,6 @@ func fromExtend(in *lockstepv1.Extend) (out *engine.Extend) {
 	return out
 }
 
-// fromFederatedCluster translates *lockstepv1.FederatedCluster to routes.Cluster.
-func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) {
-	out.Name = in.GetName()
-	out.Epoch = in.GetEpoch()
-	out.Stage = in.GetStage()
-	out.Addresses = in.GetAddresses()
-	out.Revision = in.GetRevision()
-	return out
-}
-
 // fromSetClusters translates *lockstepv1.SetClusters to *engine.SetClusters.
 func fromSetClusters(in *lockstepv1.SetClusters) (out *engine.SetClusters) {
 	if in == nil {
@@ -1192,38 +1239,13 @@ func fromSetClusters(in *lockstepv1.SetClusters) (out *engine.SetClusters) {
 			out.Clusters[i] = fromFederatedCluster(list[i])
 		}
 	}
-	return out
-}
-
-// fromRoute translates *lockstepv1.Route to routes.Route.
-func fromRoute(in *lockstepv1.Route) (out routes.Route) {
-	out.Range = FromRange(in.GetRange())
-	out.Cluster = in.GetCluster()
-	out.Number = in.GetNumber()
-	out.Source = in.GetSource()
-	out.Digest = in.GetDigest()
-	out.Arrival = in.GetArrival()
-	return out
-}
-
-// fromRouteTable translates *lockstepv1.RouteTable to routes.Table.
-func fromRouteTable(in *lockstepv1.RouteTable) (out routes.Table) {
-	out.Federation = in.GetFederation()
-	out.Cluster = in.GetCluster()
-	out.Confirmed = in.GetConfirmed()
-	out.Counter = in.GetCounter()
-	if list := in.GetClusters(); len(list) > 0 {
-		out.Clusters = make(routes.Clusters, len(list))
+	if list := in.GetExpectedClusters(); len(list) > 0 {
+		out.ExpectedClusters = make(routes.Clusters, len(list))
 		for i := range list {
-			out.Clusters[i] = fromFederatedCluster(list[i])
+			out.ExpectedClusters[i] = fromFederatedCluster(list[i])
 		}
 	}
-	if list := in.GetRoutes(); len(list) > 0 {
-		out.Routes = make(routes.Routes, len(list))
-		for i := range list {
-			out.Routes[i] = fromRoute(list[i])
-		}
-	}
+	out.Token = engine.Token(in.GetToken())
 	return out
 }
 
@@ -1235,7 +1257,6 @@ func fromSetRoutes(in *lockstepv1.SetRoutes) (out *engine.SetRoutes) {
 	out = new(engine.SetRoutes)
 	out.Request = fromHeader(in.GetHeader())
 	out.Table = fromRouteTable(in.GetTable())
-	out.Confirm = in.GetConfirm()
 	return out
 }
 
@@ -1418,6 +1439,8 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromDeleteRun(body.DeleteRun)
 	case *lockstepv1.ClientFrame_AcceptRange:
 		return fromAcceptRange(body.AcceptRange)
+	case *lockstepv1.ClientFrame_ActivateCluster:
+		return fromActivateCluster(body.ActivateCluster)
 	}
 	return nil
 }

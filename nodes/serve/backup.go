@@ -8,6 +8,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/peers"
@@ -64,6 +65,9 @@ func (s *Server) requireOperator(client *transport.Peer, because string) error {
 	rejected := s.Revoked(*client) // the node may have learned of it just now, and ends the client only a moment later
 	if !s.operators.Operator(client.Principal) {
 		rejected = fmt.Sprintf("%q is not an operator of this cluster, and %s: ask an operator", client.Principal, because)
+	}
+	if s.Routes().Removed() {
+		rejected = engine.RemovedDetail
 	}
 	if rejected == "" {
 		return nil

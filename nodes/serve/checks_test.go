@@ -63,6 +63,9 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: h, Table: &lockstepv1.RouteTable{
 			Federation: "f", Cluster: "a", Clusters: clusters, Routes: []*lockstepv1.Route{{Range: root, Cluster: "a"}},
 		}}}},
+		{Body: &lockstepv1.ClientFrame_ActivateCluster{ActivateCluster: &lockstepv1.ActivateCluster{Header: h, Table: &lockstepv1.RouteTable{
+			Federation: "f", Cluster: "a", Clusters: clusters, Routes: []*lockstepv1.Route{{Range: root, Cluster: "a"}},
+		}}}},
 		{Body: &lockstepv1.ClientFrame_Spread{Spread: &lockstepv1.Spread{Header: h, Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: h, Range: root, To: "a"}}},
 		{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{

@@ -24,6 +24,8 @@ func (q *request) translate() (c engine.Command, violation string) {
 		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
 	case *engine.InitRoutes:
 		c.Cluster = q.server.id.Cluster
+	case *engine.ActivateCluster:
+		c.Token = engine.TokenAt(q.server.clocks.Wall())
 	case *engine.ChangeKeys:
 		c.SecretHash, c.Principal = q.keysHash(), q.Principal()
 		q.polls = q.frame.GetChangeKeys().GetPolls()

@@ -192,7 +192,7 @@ func (q *request) startSpan() {
 // authorize rejects a request that its caller may not make, or whose command is invalid in every state.
 func (q *request) authorize(arrived time.Time) (ok bool) {
 	defer q.recoverPanic()
-	if rejected := q.checkAccess(); rejected != nil {
+	if rejected := cmp.Or(q.checkAccess(), q.checkRemoved()); rejected != nil {
 		q.reject(rejected)
 		return false
 	}

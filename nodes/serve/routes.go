@@ -37,6 +37,25 @@ func (c *Caller) rejectionFrame(rejected *engine.Rejected) *lockstepv1.NodeFrame
 	return frame
 }
 
+// checkRemoved limits a removed cluster to redirects, and to what clients need to receive and follow
+// them. It gets no more revocations, so any credential may be a revoked one.
+func (q *request) checkRemoved() *engine.Rejected {
+	if !q.server.Routes().Removed() {
+		return nil
+	}
+	switch q.frame.BodyName() {
+	case "get_routes", "get_status", "get_cluster", "list_members", "share_script", "await_lease",
+		"bind_session", "get_session", "send_heartbeats":
+		return nil
+	case "list_history", "list_rules": // they have a path, but are not routed
+	default:
+		if q.command != nil || q.path != "" { // the engine redirects or rejects it
+			return nil
+		}
+	}
+	return &engine.Rejected{Reason: engine.ReasonRoutes, Detail: engine.RemovedDetail}
+}
+
 // checkReadRoutes rejects a read of locks that this cluster does not serve, and otherwise returns nil. Every cluster has all rules,
 // and its own part of the history.
 func (q *request) checkReadRoutes() *engine.Rejected {

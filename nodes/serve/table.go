@@ -85,6 +85,8 @@ var table = map[protoreflect.Name]*row{
 	"copy_values":    {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
 	"transfer_range": {who: operatorsOnly, consistency: inLog, cost: ordinary, response: transferRange},
 	"accept_range":   {who: operatorsOnly, consistency: inLog, cost: ordinary, response: acceptRange},
+
+	"activate_cluster": {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
 }
 
 func checkOpening(f *lockstepv1.ClientFrame) string {

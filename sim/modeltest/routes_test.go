@@ -33,10 +33,18 @@ func (w *world) move(r engine.Request) engine.Command {
 	case table == nil || n == 0:
 		return pick[engine.Command](w,
 			&engine.RequireRoutes{Federation: name, Cluster: "a"}, &engine.InitRoutes{Request: r, Federation: name, Cluster: pick(w, "a", "a", "")})
+	case len(table.Routes) == 0 && w.chance(4):
+		return &engine.ActivateCluster{Request: r, Table: *table, First: true, OldClusterStopped: w.chance(2), Token: w.recentToken()}
 	case len(table.Clusters) == 1 || n == 1:
-		return &engine.SetClusters{Request: r, Federation: name, Clusters: routes.Clusters{w.news(table)}}
+		return &engine.SetClusters{
+			Request: r, Federation: name, Clusters: routes.Clusters{w.news(table)}, Token: pick(w, 0, w.recentToken()),
+			ExpectedClusters: pick(w, nil, table.Clusters, table.Clusters[:1]),
+		}
 	case n < 6 || !table.Confirmed && w.chance(2):
-		return &engine.SetRoutes{Request: r, Table: w.otherTable(*table, name), Confirm: table.Confirmed == w.chance(8)}
+		if table.Confirmed == w.chance(8) {
+			return &engine.ActivateCluster{Request: r, Table: w.otherTable(*table, name), OldClusterStopped: !w.chance(3), Token: w.recentToken()}
+		}
+		return &engine.SetRoutes{Request: r, Table: w.otherTable(*table, name)}
 	case slices.ContainsFunc(table.Routes, table.Awaits) && w.chance(2):
 		return w.finishHandoff(r, table)
 	case n < 8:
@@ -77,7 +85,7 @@ func (w *world) news(table *routes.Table) routes.Cluster {
 	c, _ := table.Clusters.Find(name)
 	return routes.Cluster{
 		Name: name, Epoch: c.Epoch + pick[uint64](w, 0, 0, 1), Stage: c.Stage + pick[uint32](w, 0, 0, 0, 0, 1, 2),
-		Addresses: []string{pick(w, "x:1", "y:1")}, Revision: w.rng.Uint32N(3),
+		Addresses: []string{pick(w, "x:1", "y:1")}, Revision: w.rng.Uint32N(3), FormerAddresses: pick(w, nil, []string{"z:1"}),
 	}
 }
 
@@ -150,9 +158,9 @@ func TestProp_ModelKnowsTheSameRoutes(t *testing.T) {
 		"acquire acquire-lease change-keys":                                     "moved moving cross-shard spread",
 		"set-value revoke spread":                                               "moved moving",
 		"init-routes set-clusters set-routes spread copy-values transfer-range": "done routes",
-		"copy-values":  "resource-exhausted invalid",
-		"accept-range": "done routes",
-		"drain":        "drained routes invalid forbidden",
+		"activate-cluster accept-range":                                         "done routes",
+		"copy-values":                                                           "resource-exhausted invalid",
+		"drain":                                                                 "drained routes invalid forbidden",
 	} {
 		for command := range strings.FieldsSeq(commands) {
 			for response := range strings.FieldsSeq(responses) {

@@ -67,7 +67,7 @@ func (w *World) federate(ctx context.Context) error {
 }
 
 func (w *World) addClusters(ctx context.Context, o *federation.Operator) error {
-	if err := o.Init(ctx, clusterName); err != nil {
+	if err := o.Activate(ctx, w.name, federation.ActivateOptions{First: true}); err != nil {
 		return err
 	}
 	for _, other := range w.clusters[1:] {
@@ -84,7 +84,7 @@ func (w *World) RunMover(ctx context.Context, order fault.Mover) error {
 	if m.Path != "" {
 		return w.runMover(ctx, m, func(ctx context.Context, o *federation.Operator) error { return m.move(ctx, o, w.name) })
 	}
-	var opts federation.SyncOptions
+	opts := federation.ActivateOptions{OldClusterStopped: true}
 	home := w
 	w.mu.Lock()
 	for _, cluster := range w.clusters {
@@ -94,7 +94,21 @@ func (w *World) RunMover(ctx context.Context, order fault.Mover) error {
 		}
 	}
 	w.mu.Unlock()
-	return home.runMover(ctx, m, func(ctx context.Context, o *federation.Operator) error { return o.Sync(ctx, opts) })
+	return home.runMover(ctx, m, func(ctx context.Context, o *federation.Operator) error { return activateAndSync(ctx, o, opts) })
+}
+
+// activateAndSync activates each wiped or restored cluster. It syncs the routes even if that fails.
+func activateAndSync(ctx context.Context, o *federation.Operator, opts federation.ActivateOptions) error {
+	s, err := o.Status(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range s.Clusters {
+		if m.Err == nil && !m.Table.Confirmed {
+			err = errors.Join(err, o.Activate(ctx, m.Name, opts))
+		}
+	}
+	return errors.Join(err, o.Sync(ctx, federation.SyncOptions{}))
 }
 
 // runMover runs a process that finds the federation through this cluster.
@@ -198,7 +212,8 @@ func (m *mover) Record(event history.Event) {
 	w.record.Record(request)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	telling := request.Command.Kind == history.CommandSetRoutes && (m.phase == federation.PhaseGiven || m.Path == "")
+	sendsRoutes := request.Command.Kind == history.CommandSetRoutes || request.Command.Kind == history.CommandActivateCluster
+	telling := sendsRoutes && (m.phase == federation.PhaseGiven || m.Path == "")
 	cleaning := request.Command.Kind == history.CommandCopyValues && m.phase == federation.PhaseMoved
 	if telling && m.Step == fault.StepTelling || cleaning && m.Step == fault.StepCleaning {
 		m.interrupt()

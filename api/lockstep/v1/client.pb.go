@@ -1268,6 +1268,7 @@ type ClientFrame struct {
 	//	*ClientFrame_InitRoutes
 	//	*ClientFrame_SetClusters
 	//	*ClientFrame_SetRoutes
+	//	*ClientFrame_ActivateCluster
 	//	*ClientFrame_Spread
 	//	*ClientFrame_Drain
 	//	*ClientFrame_CopyValues
@@ -1714,6 +1715,15 @@ func (x *ClientFrame) GetSetRoutes() *SetRoutes {
 	return nil
 }
 
+func (x *ClientFrame) GetActivateCluster() *ActivateCluster {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_ActivateCluster); ok {
+			return x.ActivateCluster
+		}
+	}
+	return nil
+}
+
 func (x *ClientFrame) GetSpread() *Spread {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_Spread); ok {
@@ -1994,6 +2004,10 @@ type ClientFrame_SetRoutes struct {
 	SetRoutes *SetRoutes `protobuf:"bytes,134,opt,name=set_routes,json=setRoutes,proto3,oneof"`
 }
 
+type ClientFrame_ActivateCluster struct {
+	ActivateCluster *ActivateCluster `protobuf:"bytes,129,opt,name=activate_cluster,json=activateCluster,proto3,oneof"`
+}
+
 type ClientFrame_Spread struct {
 	Spread *Spread `protobuf:"bytes,135,opt,name=spread,proto3,oneof"`
 }
@@ -2125,6 +2139,8 @@ func (*ClientFrame_InitRoutes) isClientFrame_Body() {}
 func (*ClientFrame_SetClusters) isClientFrame_Body() {}
 
 func (*ClientFrame_SetRoutes) isClientFrame_Body() {}
+
+func (*ClientFrame_ActivateCluster) isClientFrame_Body() {}
 
 func (*ClientFrame_Spread) isClientFrame_Body() {}
 
@@ -10408,7 +10424,7 @@ type Status struct {
 	SplitBrain []*SplitBrain `protobuf:"bytes,120,rep,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
 	// The node's option federation.
 	Federation string `protobuf:"bytes,130,opt,name=federation,proto3" json:"federation,omitempty"`
-	// The cluster belongs to a federation, and serves no path until an operator confirms its routes.
+	// The cluster belongs to a federation, and serves no path until an operator activates it.
 	Unconfirmed bool `protobuf:"varint,131,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	// The usage of each limit that can make this node reject requests. counts_hidden applies.
 	Capacity      []*Capacity `protobuf:"bytes,132,rep,name=capacity,proto3" json:"capacity,omitempty"`
@@ -13097,6 +13113,50 @@ func (x *SetClustersResponse) GetDone() *Done {
 	return nil
 }
 
+type ActivateClusterResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActivateClusterResponse) Reset() {
+	*x = ActivateClusterResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActivateClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActivateClusterResponse) ProtoMessage() {}
+
+func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActivateClusterResponse.ProtoReflect.Descriptor instead.
+func (*ActivateClusterResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+}
+
+func (x *ActivateClusterResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
 type SetRoutesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
@@ -13106,7 +13166,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13118,7 +13178,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13131,7 +13191,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -13150,7 +13210,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13162,7 +13222,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13175,7 +13235,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -13194,7 +13254,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13206,7 +13266,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13219,7 +13279,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -13238,7 +13298,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13250,7 +13310,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13263,7 +13323,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -13282,7 +13342,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13294,7 +13354,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13307,7 +13367,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -13326,7 +13386,7 @@ type AcceptRangeResponse struct {
 
 func (x *AcceptRangeResponse) Reset() {
 	*x = AcceptRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13338,7 +13398,7 @@ func (x *AcceptRangeResponse) String() string {
 func (*AcceptRangeResponse) ProtoMessage() {}
 
 func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13351,7 +13411,7 @@ func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRangeResponse.ProtoReflect.Descriptor instead.
 func (*AcceptRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *AcceptRangeResponse) GetDone() *Done {
@@ -13371,7 +13431,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13383,7 +13443,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13396,7 +13456,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -13418,7 +13478,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13430,7 +13490,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13443,7 +13503,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13472,7 +13532,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13484,7 +13544,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13497,7 +13557,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -13537,7 +13597,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13549,7 +13609,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13562,7 +13622,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -13632,7 +13692,7 @@ type RangeState struct {
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13644,7 +13704,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13657,7 +13717,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -13772,7 +13832,7 @@ func (x *RangeState) GetRecopies() uint64 {
 	return 0
 }
 
-// InitRoutes makes the cluster the first one of a federation, and the owner of all paths.
+// InitRoutes makes a standalone cluster the first one of a federation, and the owner of all paths.
 type InitRoutes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -13783,7 +13843,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13795,7 +13855,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13808,7 +13868,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -13827,17 +13887,21 @@ func (x *InitRoutes) GetFederation() string {
 
 // SetClusters merges news of clusters into the table. News other than addresses ends a drain.
 type SetClusters struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Federation    string                 `protobuf:"bytes,2,opt,name=federation,proto3" json:"federation,omitempty"`
-	Clusters      []*FederatedCluster    `protobuf:"bytes,3,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Header     *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Federation string                 `protobuf:"bytes,2,opt,name=federation,proto3" json:"federation,omitempty"`
+	Clusters   []*FederatedCluster    `protobuf:"bytes,3,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	// If not empty, the request is rejected unless the table has exactly these clusters.
+	ExpectedClusters []*FederatedCluster `protobuf:"bytes,4,rep,name=expected_clusters,json=expectedClusters,proto3" json:"expected_clusters,omitempty"`
+	// All later tokens exceed this one.
+	Token         uint64 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13849,7 +13913,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13862,7 +13926,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -13886,20 +13950,32 @@ func (x *SetClusters) GetClusters() []*FederatedCluster {
 	return nil
 }
 
-// SetRoutes merges routes into the table. Both tables must have the same clusters, epochs and stages.
+func (x *SetClusters) GetExpectedClusters() []*FederatedCluster {
+	if x != nil {
+		return x.ExpectedClusters
+	}
+	return nil
+}
+
+func (x *SetClusters) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+// SetRoutes merges routes into the table. Both tables must be confirmed, and have the same clusters, epochs and stages.
 type SetRoutes struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Table  *RouteTable            `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
-	// The table is the merge of those of all clusters, and confirms an unconfirmed cluster. Otherwise both tables must be confirmed.
-	Confirm       bool `protobuf:"varint,3,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Table         *RouteTable            `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13911,7 +13987,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13924,7 +14000,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -13941,9 +14017,75 @@ func (x *SetRoutes) GetTable() *RouteTable {
 	return nil
 }
 
-func (x *SetRoutes) GetConfirm() bool {
+// ActivateCluster lets a new, wiped or restored cluster serve. Without an assertion, it only joins
+// an empty cluster that owns nothing.
+type ActivateCluster struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	// The merge of all clusters' tables. It must name this cluster with its current epoch.
+	Table *RouteTable `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
+	// Asserts that the predecessor's nodes and lock holders have stopped for good.
+	OldClusterStopped bool `protobuf:"varint,3,opt,name=old_cluster_stopped,json=oldClusterStopped,proto3" json:"old_cluster_stopped,omitempty"`
+	// Asserts that no cluster of the federation has ever served.
+	First         bool `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActivateCluster) Reset() {
+	*x = ActivateCluster{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActivateCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActivateCluster) ProtoMessage() {}
+
+func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
-		return x.Confirm
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActivateCluster.ProtoReflect.Descriptor instead.
+func (*ActivateCluster) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+}
+
+func (x *ActivateCluster) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *ActivateCluster) GetTable() *RouteTable {
+	if x != nil {
+		return x.Table
+	}
+	return nil
+}
+
+func (x *ActivateCluster) GetOldClusterStopped() bool {
+	if x != nil {
+		return x.OldClusterStopped
+	}
+	return false
+}
+
+func (x *ActivateCluster) GetFirst() bool {
+	if x != nil {
+		return x.First
 	}
 	return false
 }
@@ -13959,7 +14101,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13971,7 +14113,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13984,7 +14126,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -14017,7 +14159,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14029,7 +14171,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14042,7 +14184,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -14090,7 +14232,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14102,7 +14244,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14115,7 +14257,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -14147,7 +14289,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14159,7 +14301,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14172,7 +14314,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -14216,7 +14358,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14228,7 +14370,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14241,7 +14383,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -14283,7 +14425,7 @@ type AcceptRange struct {
 
 func (x *AcceptRange) Reset() {
 	*x = AcceptRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14295,7 +14437,7 @@ func (x *AcceptRange) String() string {
 func (*AcceptRange) ProtoMessage() {}
 
 func (x *AcceptRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14308,7 +14450,7 @@ func (x *AcceptRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRange.ProtoReflect.Descriptor instead.
 func (*AcceptRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *AcceptRange) GetHeader() *RequestHeader {
@@ -14363,7 +14505,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14375,7 +14517,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14426,7 +14568,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14438,7 +14580,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14515,7 +14657,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14527,7 +14669,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14577,7 +14719,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14589,7 +14731,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14640,7 +14782,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14652,7 +14794,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14766,7 +14908,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\rR\x04load\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\xa6\x19\n" +
+	"federation\"\xf2\x19\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -14823,7 +14965,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"initRoutes\x12>\n" +
 	"\fset_clusters\x18\x85\x01 \x01(\v2\x18.lockstep.v1.SetClustersH\x00R\vsetClusters\x128\n" +
 	"\n" +
-	"set_routes\x18\x86\x01 \x01(\v2\x16.lockstep.v1.SetRoutesH\x00R\tsetRoutes\x12.\n" +
+	"set_routes\x18\x86\x01 \x01(\v2\x16.lockstep.v1.SetRoutesH\x00R\tsetRoutes\x12J\n" +
+	"\x10activate_cluster\x18\x81\x01 \x01(\v2\x1c.lockstep.v1.ActivateClusterH\x00R\x0factivateCluster\x12.\n" +
 	"\x06spread\x18\x87\x01 \x01(\v2\x13.lockstep.v1.SpreadH\x00R\x06spread\x12+\n" +
 	"\x05drain\x18\x88\x01 \x01(\v2\x12.lockstep.v1.DrainH\x00R\x05drain\x12;\n" +
 	"\vcopy_values\x18\x89\x01 \x01(\v2\x17.lockstep.v1.CopyValuesH\x00R\n" +
@@ -15719,6 +15862,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x12InitRoutesResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"<\n" +
 	"\x13SetClustersResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"@\n" +
+	"\x17ActivateClusterResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\":\n" +
 	"\x11SetRoutesResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"7\n" +
@@ -15774,17 +15919,23 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x02 \x01(\tR\n" +
-	"federation\"\x9c\x01\n" +
+	"federation\"\xfe\x01\n" +
 	"\vSetClusters\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x02 \x01(\tR\n" +
 	"federation\x129\n" +
-	"\bclusters\x18\x03 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\bclusters\"\x88\x01\n" +
+	"\bclusters\x18\x03 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\bclusters\x12J\n" +
+	"\x11expected_clusters\x18\x04 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\x10expectedClusters\x12\x14\n" +
+	"\x05token\x18\x05 \x01(\x04R\x05token\"n\n" +
 	"\tSetRoutes\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12-\n" +
-	"\x05table\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\x12\x18\n" +
-	"\aconfirm\x18\x03 \x01(\bR\aconfirm\"P\n" +
+	"\x05table\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\"\xba\x01\n" +
+	"\x0fActivateCluster\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12-\n" +
+	"\x05table\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\x12.\n" +
+	"\x13old_cluster_stopped\x18\x03 \x01(\bR\x11oldClusterStopped\x12\x14\n" +
+	"\x05first\x18\x04 \x01(\bR\x05first\"P\n" +
 	"\x06Spread\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\"\xa4\x01\n" +
@@ -15851,7 +16002,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x129\n" +
-	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xa8\t\n" +
+	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xff\t\n" +
 	"\x0eClusterService\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
 	"\n" +
@@ -15864,7 +16015,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bGetRange\x12\x15.lockstep.v1.GetRange\x1a\x1d.lockstep.v1.GetRangeResponse\x12F\n" +
 	"\n" +
 	"InitRoutes\x12\x17.lockstep.v1.InitRoutes\x1a\x1f.lockstep.v1.InitRoutesResponse\x12I\n" +
-	"\vSetClusters\x12\x18.lockstep.v1.SetClusters\x1a .lockstep.v1.SetClustersResponse\x12C\n" +
+	"\vSetClusters\x12\x18.lockstep.v1.SetClusters\x1a .lockstep.v1.SetClustersResponse\x12U\n" +
+	"\x0fActivateCluster\x12\x1c.lockstep.v1.ActivateCluster\x1a$.lockstep.v1.ActivateClusterResponse\x12C\n" +
 	"\tSetRoutes\x12\x16.lockstep.v1.SetRoutes\x1a\x1e.lockstep.v1.SetRoutesResponse\x12:\n" +
 	"\x06Spread\x12\x13.lockstep.v1.Spread\x1a\x1b.lockstep.v1.SpreadResponse\x127\n" +
 	"\x05Drain\x12\x12.lockstep.v1.Drain\x1a\x1a.lockstep.v1.DrainResponse\x12F\n" +
@@ -15887,233 +16039,235 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 178)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 180)
 var file_lockstep_v1_client_proto_goTypes = []any{
-	(Alone)(0),                     // 0: lockstep.v1.Alone
-	(Hello_Kind)(0),                // 1: lockstep.v1.Hello.Kind
-	(Cancelled_Outcome)(0),         // 2: lockstep.v1.Cancelled.Outcome
-	(HeartbeatResult_State)(0),     // 3: lockstep.v1.HeartbeatResult.State
-	(WatchEnded_Reason)(0),         // 4: lockstep.v1.WatchEnded.Reason
-	(LockSearch_Order)(0),          // 5: lockstep.v1.LockSearch.Order
-	(SessionSearch_Order)(0),       // 6: lockstep.v1.SessionSearch.Order
-	(Leftover_Kind)(0),             // 7: lockstep.v1.Leftover.Kind
-	(ChangeMember_Change)(0),       // 8: lockstep.v1.ChangeMember.Change
-	(*Hello)(nil),                  // 9: lockstep.v1.Hello
-	(*Introduction)(nil),           // 10: lockstep.v1.Introduction
-	(*DiskMember)(nil),             // 11: lockstep.v1.DiskMember
-	(*DiskMemory)(nil),             // 12: lockstep.v1.DiskMemory
-	(*Welcome)(nil),                // 13: lockstep.v1.Welcome
-	(*ClientFrame)(nil),            // 14: lockstep.v1.ClientFrame
-	(*NodeFrame)(nil),              // 15: lockstep.v1.NodeFrame
-	(*RequestHeader)(nil),          // 16: lockstep.v1.RequestHeader
-	(*OpenSession)(nil),            // 17: lockstep.v1.OpenSession
-	(*SessionOpened)(nil),          // 18: lockstep.v1.SessionOpened
-	(*BindSession)(nil),            // 19: lockstep.v1.BindSession
-	(*SessionBound)(nil),           // 20: lockstep.v1.SessionBound
-	(*EndSession)(nil),             // 21: lockstep.v1.EndSession
-	(*Done)(nil),                   // 22: lockstep.v1.Done
-	(*Acquire)(nil),                // 23: lockstep.v1.Acquire
-	(*Granted)(nil),                // 24: lockstep.v1.Granted
-	(*Queued)(nil),                 // 25: lockstep.v1.Queued
-	(*Release)(nil),                // 26: lockstep.v1.Release
-	(*Released)(nil),               // 27: lockstep.v1.Released
-	(*Convert)(nil),                // 28: lockstep.v1.Convert
-	(*Extend)(nil),                 // 29: lockstep.v1.Extend
-	(*AcquireLease)(nil),           // 30: lockstep.v1.AcquireLease
-	(*ExtendLease)(nil),            // 31: lockstep.v1.ExtendLease
-	(*ReleaseLease)(nil),           // 32: lockstep.v1.ReleaseLease
-	(*AwaitLease)(nil),             // 33: lockstep.v1.AwaitLease
-	(*ChangeKeys)(nil),             // 34: lockstep.v1.ChangeKeys
-	(*KeyChange)(nil),              // 35: lockstep.v1.KeyChange
-	(*Keys)(nil),                   // 36: lockstep.v1.Keys
-	(*KeyState)(nil),               // 37: lockstep.v1.KeyState
-	(*ShareScript)(nil),            // 38: lockstep.v1.ShareScript
-	(*Script)(nil),                 // 39: lockstep.v1.Script
-	(*Leased)(nil),                 // 40: lockstep.v1.Leased
-	(*SetValue)(nil),               // 41: lockstep.v1.SetValue
-	(*ValueSet)(nil),               // 42: lockstep.v1.ValueSet
-	(*Revoke)(nil),                 // 43: lockstep.v1.Revoke
-	(*Revoked)(nil),                // 44: lockstep.v1.Revoked
-	(*RevocationSeen)(nil),         // 45: lockstep.v1.RevocationSeen
-	(*Cancel)(nil),                 // 46: lockstep.v1.Cancel
-	(*Cancelled)(nil),              // 47: lockstep.v1.Cancelled
-	(*GetSession)(nil),             // 48: lockstep.v1.GetSession
-	(*SessionState)(nil),           // 49: lockstep.v1.SessionState
-	(*HeldGrant)(nil),              // 50: lockstep.v1.HeldGrant
-	(*Validate)(nil),               // 51: lockstep.v1.Validate
-	(*Validated)(nil),              // 52: lockstep.v1.Validated
-	(*SendHeartbeats)(nil),         // 53: lockstep.v1.SendHeartbeats
-	(*Heartbeat)(nil),              // 54: lockstep.v1.Heartbeat
-	(*HeartbeatReply)(nil),         // 55: lockstep.v1.HeartbeatReply
-	(*HeartbeatResult)(nil),        // 56: lockstep.v1.HeartbeatResult
-	(*WatchRequest)(nil),           // 57: lockstep.v1.WatchRequest
-	(*ConfirmWatches)(nil),         // 58: lockstep.v1.ConfirmWatches
-	(*StartWatch)(nil),             // 59: lockstep.v1.StartWatch
-	(*WatchSet)(nil),               // 60: lockstep.v1.WatchSet
-	(*StopWatch)(nil),              // 61: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),             // 62: lockstep.v1.WatchFrame
-	(*WatchConfirmed)(nil),         // 63: lockstep.v1.WatchConfirmed
-	(*WatchStarted)(nil),           // 64: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),            // 65: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),             // 66: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),          // 67: lockstep.v1.SessionEvents
-	(*GetLock)(nil),                // 68: lockstep.v1.GetLock
-	(*LockInfo)(nil),               // 69: lockstep.v1.LockInfo
-	(*ListLocks)(nil),              // 70: lockstep.v1.ListLocks
-	(*LockSearch)(nil),             // 71: lockstep.v1.LockSearch
-	(*LockList)(nil),               // 72: lockstep.v1.LockList
-	(*ListSessions)(nil),           // 73: lockstep.v1.ListSessions
-	(*SessionSearch)(nil),          // 74: lockstep.v1.SessionSearch
-	(*SessionList)(nil),            // 75: lockstep.v1.SessionList
-	(*ListWaiters)(nil),            // 76: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),             // 77: lockstep.v1.WaiterList
-	(*SetRules)(nil),               // 78: lockstep.v1.SetRules
-	(*ListRules)(nil),              // 79: lockstep.v1.ListRules
-	(*RuleList)(nil),               // 80: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),          // 81: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),           // 82: lockstep.v1.DeadlockList
-	(*GetWaitGraph)(nil),           // 83: lockstep.v1.GetWaitGraph
-	(*WaitGraph)(nil),              // 84: lockstep.v1.WaitGraph
-	(*BlockingLock)(nil),           // 85: lockstep.v1.BlockingLock
-	(*BlockedRequest)(nil),         // 86: lockstep.v1.BlockedRequest
-	(*Explain)(nil),                // 87: lockstep.v1.Explain
-	(*Explanation)(nil),            // 88: lockstep.v1.Explanation
-	(*Description)(nil),            // 89: lockstep.v1.Description
-	(*Advice)(nil),                 // 90: lockstep.v1.Advice
-	(*ExplainedWaiter)(nil),        // 91: lockstep.v1.ExplainedWaiter
-	(*Blockers)(nil),               // 92: lockstep.v1.Blockers
-	(*GetACL)(nil),                 // 93: lockstep.v1.GetACL
-	(*ACL)(nil),                    // 94: lockstep.v1.ACL
-	(*Usage)(nil),                  // 95: lockstep.v1.Usage
-	(*ListLeftovers)(nil),          // 96: lockstep.v1.ListLeftovers
-	(*LeftoverList)(nil),           // 97: lockstep.v1.LeftoverList
-	(*Leftover)(nil),               // 98: lockstep.v1.Leftover
-	(*AccessRule)(nil),             // 99: lockstep.v1.AccessRule
-	(*Quota)(nil),                  // 100: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),     // 101: lockstep.v1.RevokedCertificate
-	(*Password)(nil),               // 102: lockstep.v1.Password
-	(*SetACL)(nil),                 // 103: lockstep.v1.SetACL
-	(*ListMembers)(nil),            // 104: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),           // 105: lockstep.v1.ChangeMember
-	(*MemberList)(nil),             // 106: lockstep.v1.MemberList
-	(*MemberInfo)(nil),             // 107: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),            // 108: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),        // 109: lockstep.v1.HistoryPosition
-	(*History)(nil),                // 110: lockstep.v1.History
-	(*HistorySource)(nil),          // 111: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),             // 112: lockstep.v1.HistoryGap
-	(*GetCluster)(nil),             // 113: lockstep.v1.GetCluster
-	(*Cluster)(nil),                // 114: lockstep.v1.Cluster
-	(*GetStatus)(nil),              // 115: lockstep.v1.GetStatus
-	(*Status)(nil),                 // 116: lockstep.v1.Status
-	(*Capacity)(nil),               // 117: lockstep.v1.Capacity
-	(*SplitBrain)(nil),             // 118: lockstep.v1.SplitBrain
-	(*Distance)(nil),               // 119: lockstep.v1.Distance
-	(*Certificates)(nil),           // 120: lockstep.v1.Certificates
-	(*CA)(nil),                     // 121: lockstep.v1.CA
-	(*ScheduledBackups)(nil),       // 122: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),          // 123: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),            // 124: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),          // 125: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),         // 126: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),    // 127: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),    // 128: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),     // 129: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil), // 130: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),     // 131: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),   // 132: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),        // 133: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),        // 134: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),         // 135: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),        // 136: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),         // 137: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),       // 138: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),       // 139: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),         // 140: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil), // 141: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),       // 142: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),      // 143: lockstep.v1.ListRulesResponse
-	(*GetLockResponse)(nil),        // 144: lockstep.v1.GetLockResponse
-	(*ListLocksResponse)(nil),      // 145: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),    // 146: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),  // 147: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),  // 148: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),   // 149: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),        // 150: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),    // 151: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),      // 152: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),     // 153: lockstep.v1.GetClusterResponse
-	(*ListMembersResponse)(nil),    // 154: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),   // 155: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),         // 156: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),         // 157: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),      // 158: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),       // 159: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),     // 160: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),    // 161: lockstep.v1.SetClustersResponse
-	(*SetRoutesResponse)(nil),      // 162: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),         // 163: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),          // 164: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),     // 165: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),  // 166: lockstep.v1.TransferRangeResponse
-	(*AcceptRangeResponse)(nil),    // 167: lockstep.v1.AcceptRangeResponse
-	(*GetRoutes)(nil),              // 168: lockstep.v1.GetRoutes
-	(*Routes)(nil),                 // 169: lockstep.v1.Routes
-	(*Draining)(nil),               // 170: lockstep.v1.Draining
-	(*GetRange)(nil),               // 171: lockstep.v1.GetRange
-	(*RangeState)(nil),             // 172: lockstep.v1.RangeState
-	(*InitRoutes)(nil),             // 173: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),            // 174: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),              // 175: lockstep.v1.SetRoutes
-	(*Spread)(nil),                 // 176: lockstep.v1.Spread
-	(*Drain)(nil),                  // 177: lockstep.v1.Drain
-	(*Drained)(nil),                // 178: lockstep.v1.Drained
-	(*CopyValues)(nil),             // 179: lockstep.v1.CopyValues
-	(*TransferRange)(nil),          // 180: lockstep.v1.TransferRange
-	(*AcceptRange)(nil),            // 181: lockstep.v1.AcceptRange
-	(*OpenSession_Outer)(nil),      // 182: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),     // 183: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),    // 184: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),           // 185: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),        // 186: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                 // 187: lockstep.v1.Member
-	(*Problem)(nil),                // 188: lockstep.v1.Problem
-	(*TakePermits)(nil),            // 189: lockstep.v1.TakePermits
-	(*ResetLimiter)(nil),           // 190: lockstep.v1.ResetLimiter
-	(*GetRun)(nil),                 // 191: lockstep.v1.GetRun
-	(*StartRun)(nil),               // 192: lockstep.v1.StartRun
-	(*FinishRun)(nil),              // 193: lockstep.v1.FinishRun
-	(*ListRuns)(nil),               // 194: lockstep.v1.ListRuns
-	(*DeleteRun)(nil),              // 195: lockstep.v1.DeleteRun
-	(*Rejection)(nil),              // 196: lockstep.v1.Rejection
-	(*RateDecision)(nil),           // 197: lockstep.v1.RateDecision
-	(*GetRunResponse)(nil),         // 198: lockstep.v1.GetRunResponse
-	(*StartRunResponse)(nil),       // 199: lockstep.v1.StartRunResponse
-	(*FinishRunResponse)(nil),      // 200: lockstep.v1.FinishRunResponse
-	(*ListRunsResponse)(nil),       // 201: lockstep.v1.ListRunsResponse
-	(*Position)(nil),               // 202: lockstep.v1.Position
-	(Mode)(0),                      // 203: lockstep.v1.Mode
-	(*LockRequest)(nil),            // 204: lockstep.v1.LockRequest
-	(*Grant)(nil),                  // 205: lockstep.v1.Grant
-	(KeyAction)(0),                 // 206: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),            // 207: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                 // 208: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),            // 209: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),             // 210: lockstep.v1.RouteTable
-	(*Event)(nil),                  // 211: lockstep.v1.Event
-	(*Consistency)(nil),            // 212: lockstep.v1.Consistency
-	(*Lock)(nil),                   // 213: lockstep.v1.Lock
-	(*ReadInfo)(nil),               // 214: lockstep.v1.ReadInfo
-	(Policy)(0),                    // 215: lockstep.v1.Policy
-	(DeadlockScheme)(0),            // 216: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                  // 217: lockstep.v1.Rules
-	(*Deadlock)(nil),               // 218: lockstep.v1.Deadlock
-	(*LockDelay)(nil),              // 219: lockstep.v1.LockDelay
-	(*Attempts)(nil),               // 220: lockstep.v1.Attempts
-	(*Range)(nil),                  // 221: lockstep.v1.Range
-	(RecordKind)(0),                // 222: lockstep.v1.RecordKind
-	(*CopiedValue)(nil),            // 223: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),       // 224: lockstep.v1.FederatedCluster
+	(Alone)(0),                      // 0: lockstep.v1.Alone
+	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
+	(Cancelled_Outcome)(0),          // 2: lockstep.v1.Cancelled.Outcome
+	(HeartbeatResult_State)(0),      // 3: lockstep.v1.HeartbeatResult.State
+	(WatchEnded_Reason)(0),          // 4: lockstep.v1.WatchEnded.Reason
+	(LockSearch_Order)(0),           // 5: lockstep.v1.LockSearch.Order
+	(SessionSearch_Order)(0),        // 6: lockstep.v1.SessionSearch.Order
+	(Leftover_Kind)(0),              // 7: lockstep.v1.Leftover.Kind
+	(ChangeMember_Change)(0),        // 8: lockstep.v1.ChangeMember.Change
+	(*Hello)(nil),                   // 9: lockstep.v1.Hello
+	(*Introduction)(nil),            // 10: lockstep.v1.Introduction
+	(*DiskMember)(nil),              // 11: lockstep.v1.DiskMember
+	(*DiskMemory)(nil),              // 12: lockstep.v1.DiskMemory
+	(*Welcome)(nil),                 // 13: lockstep.v1.Welcome
+	(*ClientFrame)(nil),             // 14: lockstep.v1.ClientFrame
+	(*NodeFrame)(nil),               // 15: lockstep.v1.NodeFrame
+	(*RequestHeader)(nil),           // 16: lockstep.v1.RequestHeader
+	(*OpenSession)(nil),             // 17: lockstep.v1.OpenSession
+	(*SessionOpened)(nil),           // 18: lockstep.v1.SessionOpened
+	(*BindSession)(nil),             // 19: lockstep.v1.BindSession
+	(*SessionBound)(nil),            // 20: lockstep.v1.SessionBound
+	(*EndSession)(nil),              // 21: lockstep.v1.EndSession
+	(*Done)(nil),                    // 22: lockstep.v1.Done
+	(*Acquire)(nil),                 // 23: lockstep.v1.Acquire
+	(*Granted)(nil),                 // 24: lockstep.v1.Granted
+	(*Queued)(nil),                  // 25: lockstep.v1.Queued
+	(*Release)(nil),                 // 26: lockstep.v1.Release
+	(*Released)(nil),                // 27: lockstep.v1.Released
+	(*Convert)(nil),                 // 28: lockstep.v1.Convert
+	(*Extend)(nil),                  // 29: lockstep.v1.Extend
+	(*AcquireLease)(nil),            // 30: lockstep.v1.AcquireLease
+	(*ExtendLease)(nil),             // 31: lockstep.v1.ExtendLease
+	(*ReleaseLease)(nil),            // 32: lockstep.v1.ReleaseLease
+	(*AwaitLease)(nil),              // 33: lockstep.v1.AwaitLease
+	(*ChangeKeys)(nil),              // 34: lockstep.v1.ChangeKeys
+	(*KeyChange)(nil),               // 35: lockstep.v1.KeyChange
+	(*Keys)(nil),                    // 36: lockstep.v1.Keys
+	(*KeyState)(nil),                // 37: lockstep.v1.KeyState
+	(*ShareScript)(nil),             // 38: lockstep.v1.ShareScript
+	(*Script)(nil),                  // 39: lockstep.v1.Script
+	(*Leased)(nil),                  // 40: lockstep.v1.Leased
+	(*SetValue)(nil),                // 41: lockstep.v1.SetValue
+	(*ValueSet)(nil),                // 42: lockstep.v1.ValueSet
+	(*Revoke)(nil),                  // 43: lockstep.v1.Revoke
+	(*Revoked)(nil),                 // 44: lockstep.v1.Revoked
+	(*RevocationSeen)(nil),          // 45: lockstep.v1.RevocationSeen
+	(*Cancel)(nil),                  // 46: lockstep.v1.Cancel
+	(*Cancelled)(nil),               // 47: lockstep.v1.Cancelled
+	(*GetSession)(nil),              // 48: lockstep.v1.GetSession
+	(*SessionState)(nil),            // 49: lockstep.v1.SessionState
+	(*HeldGrant)(nil),               // 50: lockstep.v1.HeldGrant
+	(*Validate)(nil),                // 51: lockstep.v1.Validate
+	(*Validated)(nil),               // 52: lockstep.v1.Validated
+	(*SendHeartbeats)(nil),          // 53: lockstep.v1.SendHeartbeats
+	(*Heartbeat)(nil),               // 54: lockstep.v1.Heartbeat
+	(*HeartbeatReply)(nil),          // 55: lockstep.v1.HeartbeatReply
+	(*HeartbeatResult)(nil),         // 56: lockstep.v1.HeartbeatResult
+	(*WatchRequest)(nil),            // 57: lockstep.v1.WatchRequest
+	(*ConfirmWatches)(nil),          // 58: lockstep.v1.ConfirmWatches
+	(*StartWatch)(nil),              // 59: lockstep.v1.StartWatch
+	(*WatchSet)(nil),                // 60: lockstep.v1.WatchSet
+	(*StopWatch)(nil),               // 61: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),              // 62: lockstep.v1.WatchFrame
+	(*WatchConfirmed)(nil),          // 63: lockstep.v1.WatchConfirmed
+	(*WatchStarted)(nil),            // 64: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),             // 65: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),              // 66: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),           // 67: lockstep.v1.SessionEvents
+	(*GetLock)(nil),                 // 68: lockstep.v1.GetLock
+	(*LockInfo)(nil),                // 69: lockstep.v1.LockInfo
+	(*ListLocks)(nil),               // 70: lockstep.v1.ListLocks
+	(*LockSearch)(nil),              // 71: lockstep.v1.LockSearch
+	(*LockList)(nil),                // 72: lockstep.v1.LockList
+	(*ListSessions)(nil),            // 73: lockstep.v1.ListSessions
+	(*SessionSearch)(nil),           // 74: lockstep.v1.SessionSearch
+	(*SessionList)(nil),             // 75: lockstep.v1.SessionList
+	(*ListWaiters)(nil),             // 76: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),              // 77: lockstep.v1.WaiterList
+	(*SetRules)(nil),                // 78: lockstep.v1.SetRules
+	(*ListRules)(nil),               // 79: lockstep.v1.ListRules
+	(*RuleList)(nil),                // 80: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),           // 81: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),            // 82: lockstep.v1.DeadlockList
+	(*GetWaitGraph)(nil),            // 83: lockstep.v1.GetWaitGraph
+	(*WaitGraph)(nil),               // 84: lockstep.v1.WaitGraph
+	(*BlockingLock)(nil),            // 85: lockstep.v1.BlockingLock
+	(*BlockedRequest)(nil),          // 86: lockstep.v1.BlockedRequest
+	(*Explain)(nil),                 // 87: lockstep.v1.Explain
+	(*Explanation)(nil),             // 88: lockstep.v1.Explanation
+	(*Description)(nil),             // 89: lockstep.v1.Description
+	(*Advice)(nil),                  // 90: lockstep.v1.Advice
+	(*ExplainedWaiter)(nil),         // 91: lockstep.v1.ExplainedWaiter
+	(*Blockers)(nil),                // 92: lockstep.v1.Blockers
+	(*GetACL)(nil),                  // 93: lockstep.v1.GetACL
+	(*ACL)(nil),                     // 94: lockstep.v1.ACL
+	(*Usage)(nil),                   // 95: lockstep.v1.Usage
+	(*ListLeftovers)(nil),           // 96: lockstep.v1.ListLeftovers
+	(*LeftoverList)(nil),            // 97: lockstep.v1.LeftoverList
+	(*Leftover)(nil),                // 98: lockstep.v1.Leftover
+	(*AccessRule)(nil),              // 99: lockstep.v1.AccessRule
+	(*Quota)(nil),                   // 100: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),      // 101: lockstep.v1.RevokedCertificate
+	(*Password)(nil),                // 102: lockstep.v1.Password
+	(*SetACL)(nil),                  // 103: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 104: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 105: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 106: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 107: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 108: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 109: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 110: lockstep.v1.History
+	(*HistorySource)(nil),           // 111: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 112: lockstep.v1.HistoryGap
+	(*GetCluster)(nil),              // 113: lockstep.v1.GetCluster
+	(*Cluster)(nil),                 // 114: lockstep.v1.Cluster
+	(*GetStatus)(nil),               // 115: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 116: lockstep.v1.Status
+	(*Capacity)(nil),                // 117: lockstep.v1.Capacity
+	(*SplitBrain)(nil),              // 118: lockstep.v1.SplitBrain
+	(*Distance)(nil),                // 119: lockstep.v1.Distance
+	(*Certificates)(nil),            // 120: lockstep.v1.Certificates
+	(*CA)(nil),                      // 121: lockstep.v1.CA
+	(*ScheduledBackups)(nil),        // 122: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 123: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 124: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 125: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 126: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 127: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 128: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),      // 129: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 130: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),      // 131: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 132: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 133: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 134: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 135: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 136: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 137: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 138: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 139: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 140: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 141: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 142: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 143: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),         // 144: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),       // 145: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 146: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),   // 147: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),   // 148: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),    // 149: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),         // 150: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 151: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 152: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),      // 153: lockstep.v1.GetClusterResponse
+	(*ListMembersResponse)(nil),     // 154: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 155: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 156: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 157: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),       // 158: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),        // 159: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),      // 160: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),     // 161: lockstep.v1.SetClustersResponse
+	(*ActivateClusterResponse)(nil), // 162: lockstep.v1.ActivateClusterResponse
+	(*SetRoutesResponse)(nil),       // 163: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),          // 164: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),           // 165: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),      // 166: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),   // 167: lockstep.v1.TransferRangeResponse
+	(*AcceptRangeResponse)(nil),     // 168: lockstep.v1.AcceptRangeResponse
+	(*GetRoutes)(nil),               // 169: lockstep.v1.GetRoutes
+	(*Routes)(nil),                  // 170: lockstep.v1.Routes
+	(*Draining)(nil),                // 171: lockstep.v1.Draining
+	(*GetRange)(nil),                // 172: lockstep.v1.GetRange
+	(*RangeState)(nil),              // 173: lockstep.v1.RangeState
+	(*InitRoutes)(nil),              // 174: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),             // 175: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),               // 176: lockstep.v1.SetRoutes
+	(*ActivateCluster)(nil),         // 177: lockstep.v1.ActivateCluster
+	(*Spread)(nil),                  // 178: lockstep.v1.Spread
+	(*Drain)(nil),                   // 179: lockstep.v1.Drain
+	(*Drained)(nil),                 // 180: lockstep.v1.Drained
+	(*CopyValues)(nil),              // 181: lockstep.v1.CopyValues
+	(*TransferRange)(nil),           // 182: lockstep.v1.TransferRange
+	(*AcceptRange)(nil),             // 183: lockstep.v1.AcceptRange
+	(*OpenSession_Outer)(nil),       // 184: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 185: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 186: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 187: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),         // 188: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                  // 189: lockstep.v1.Member
+	(*Problem)(nil),                 // 190: lockstep.v1.Problem
+	(*TakePermits)(nil),             // 191: lockstep.v1.TakePermits
+	(*ResetLimiter)(nil),            // 192: lockstep.v1.ResetLimiter
+	(*GetRun)(nil),                  // 193: lockstep.v1.GetRun
+	(*StartRun)(nil),                // 194: lockstep.v1.StartRun
+	(*FinishRun)(nil),               // 195: lockstep.v1.FinishRun
+	(*ListRuns)(nil),                // 196: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),               // 197: lockstep.v1.DeleteRun
+	(*Rejection)(nil),               // 198: lockstep.v1.Rejection
+	(*RateDecision)(nil),            // 199: lockstep.v1.RateDecision
+	(*GetRunResponse)(nil),          // 200: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),        // 201: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),       // 202: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),        // 203: lockstep.v1.ListRunsResponse
+	(*Position)(nil),                // 204: lockstep.v1.Position
+	(Mode)(0),                       // 205: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 206: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 207: lockstep.v1.Grant
+	(KeyAction)(0),                  // 208: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 209: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 210: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 211: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),              // 212: lockstep.v1.RouteTable
+	(*Event)(nil),                   // 213: lockstep.v1.Event
+	(*Consistency)(nil),             // 214: lockstep.v1.Consistency
+	(*Lock)(nil),                    // 215: lockstep.v1.Lock
+	(*ReadInfo)(nil),                // 216: lockstep.v1.ReadInfo
+	(Policy)(0),                     // 217: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 218: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 219: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 220: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 221: lockstep.v1.LockDelay
+	(*Attempts)(nil),                // 222: lockstep.v1.Attempts
+	(*Range)(nil),                   // 223: lockstep.v1.Range
+	(RecordKind)(0),                 // 224: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),             // 225: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),        // 226: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -16121,9 +16275,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	187, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	187, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	188, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	189, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	189, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	190, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -16162,384 +16316,391 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	33,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	34,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	38,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	168, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	171, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	173, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	174, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	175, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	176, // 51: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	177, // 52: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	179, // 53: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	180, // 54: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	181, // 55: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
-	189, // 56: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
-	190, // 57: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
-	191, // 58: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
-	192, // 59: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
-	193, // 60: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
-	194, // 61: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
-	195, // 62: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
-	188, // 63: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	196, // 64: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
-	18,  // 65: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 66: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 67: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	24,  // 68: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	25,  // 69: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	27,  // 70: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	47,  // 71: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	49,  // 72: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	52,  // 73: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	72,  // 74: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 75: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	77,  // 76: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	116, // 77: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	69,  // 78: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
-	67,  // 79: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	80,  // 80: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	82,  // 81: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	88,  // 82: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	84,  // 83: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
-	42,  // 84: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 85: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	55,  // 86: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	106, // 87: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	114, // 88: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	110, // 89: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	94,  // 90: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	97,  // 91: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	40,  // 92: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	36,  // 93: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	39,  // 94: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	169, // 95: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	172, // 96: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	178, // 97: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	197, // 98: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
-	198, // 99: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
-	199, // 100: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
-	200, // 101: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
-	201, // 102: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
-	202, // 103: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	182, // 104: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	202, // 105: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	202, // 106: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	16,  // 107: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	202, // 108: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 109: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	203, // 110: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	204, // 111: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	205, // 112: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	205, // 113: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	202, // 114: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	202, // 115: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 116: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	202, // 117: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 118: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	203, // 119: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 120: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	203, // 121: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	204, // 122: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	35,  // 123: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	206, // 124: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	37,  // 125: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	202, // 126: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	205, // 127: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	205, // 128: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	202, // 129: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 130: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	202, // 131: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 132: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	202, // 133: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 134: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 135: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 136: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	205, // 137: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	205, // 138: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	202, // 139: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	207, // 140: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	50,  // 141: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	208, // 142: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	209, // 143: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	202, // 144: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 145: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	205, // 146: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	205, // 147: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	202, // 148: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	54,  // 149: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	56,  // 150: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 151: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	202, // 152: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	59,  // 153: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	61,  // 154: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	58,  // 155: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	202, // 156: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	59,  // 157: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
-	64,  // 158: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	72,  // 159: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	65,  // 160: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	66,  // 161: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	63,  // 162: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	188, // 163: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	202, // 164: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	210, // 165: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	211, // 166: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	202, // 167: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 168: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	202, // 169: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	211, // 170: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	212, // 171: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	213, // 172: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	214, // 173: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
-	212, // 174: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	71,  // 175: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 176: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	213, // 177: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	214, // 178: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	207, // 179: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	212, // 180: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	74,  // 181: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 182: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	207, // 183: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	214, // 184: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	212, // 185: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	208, // 186: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	214, // 187: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 188: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	215, // 189: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	216, // 190: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	212, // 191: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	217, // 192: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	214, // 193: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	212, // 194: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	218, // 195: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	214, // 196: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	212, // 197: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	85,  // 198: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	207, // 199: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	214, // 200: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	205, // 201: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	219, // 202: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	86,  // 203: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	220, // 204: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	208, // 205: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	85,  // 206: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	212, // 207: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	213, // 208: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	217, // 209: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	91,  // 210: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	207, // 211: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	214, // 212: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	89,  // 213: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	183, // 214: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	184, // 215: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	90,  // 216: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	208, // 217: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	92,  // 218: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	203, // 219: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	205, // 220: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	219, // 221: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	208, // 222: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
-	212, // 223: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	99,  // 224: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	100, // 225: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	101, // 226: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	214, // 227: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	95,  // 228: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	102, // 229: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	212, // 230: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	98,  // 231: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	98,  // 232: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	214, // 233: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 234: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 235: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	94,  // 236: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	102, // 237: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 238: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	107, // 239: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	187, // 240: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	109, // 241: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	109, // 242: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	112, // 243: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	111, // 244: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	109, // 245: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	109, // 246: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	185, // 247: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	186, // 248: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	187, // 249: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	187, // 250: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	202, // 251: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	122, // 252: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	120, // 253: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	119, // 254: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	118, // 255: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	117, // 256: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
-	121, // 257: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	188, // 258: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 259: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 260: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 261: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 262: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 263: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 264: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 265: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 266: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 267: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 268: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 269: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 270: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 271: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 272: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 273: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 274: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 275: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 276: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 277: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 278: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	22,  // 279: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 280: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 281: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	72,  // 282: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 283: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 284: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	82,  // 285: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 286: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	88,  // 287: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	110, // 288: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	116, // 289: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	114, // 290: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	106, // 291: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	106, // 292: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	94,  // 293: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 294: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	169, // 295: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	172, // 296: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 297: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 298: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 299: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 300: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	178, // 301: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 302: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 303: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	22,  // 304: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
-	212, // 305: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	210, // 306: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	170, // 307: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	221, // 308: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	221, // 309: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	222, // 310: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
-	213, // 311: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	223, // 312: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 313: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 314: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	224, // 315: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 316: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	210, // 317: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 318: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 319: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	221, // 320: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	202, // 321: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 322: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	221, // 323: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	223, // 324: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 325: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 326: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
-	221, // 327: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
-	205, // 328: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	187, // 329: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	116, // 330: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 331: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 332: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 333: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 334: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 335: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	73,  // 336: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	125, // 337: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 338: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 339: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 340: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 341: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 342: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 343: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 344: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 345: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 346: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	78,  // 347: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 348: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	68,  // 349: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	70,  // 350: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 351: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 352: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	81,  // 353: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 354: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	87,  // 355: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	108, // 356: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 357: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	115, // 358: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	113, // 359: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	104, // 360: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	105, // 361: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 362: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	103, // 363: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	168, // 364: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	171, // 365: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	173, // 366: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	174, // 367: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	175, // 368: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	176, // 369: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	177, // 370: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	179, // 371: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	180, // 372: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	181, // 373: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
-	123, // 374: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	127, // 375: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	128, // 376: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	129, // 377: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	130, // 378: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	131, // 379: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	132, // 380: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	126, // 381: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	133, // 382: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	134, // 383: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	135, // 384: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	136, // 385: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	137, // 386: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	138, // 387: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	139, // 388: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	140, // 389: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	141, // 390: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	142, // 391: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	143, // 392: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	144, // 393: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	145, // 394: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	146, // 395: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	147, // 396: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	148, // 397: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	149, // 398: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	150, // 399: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	151, // 400: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 401: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	152, // 402: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	153, // 403: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	154, // 404: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	155, // 405: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	156, // 406: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	157, // 407: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	158, // 408: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	159, // 409: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	160, // 410: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	161, // 411: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	162, // 412: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	163, // 413: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	164, // 414: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	165, // 415: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	166, // 416: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	167, // 417: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
-	124, // 418: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	375, // [375:419] is the sub-list for method output_type
-	331, // [331:375] is the sub-list for method input_type
-	331, // [331:331] is the sub-list for extension type_name
-	331, // [331:331] is the sub-list for extension extendee
-	0,   // [0:331] is the sub-list for field type_name
+	169, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	172, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	174, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	175, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	176, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	177, // 51: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
+	178, // 52: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	179, // 53: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	181, // 54: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	182, // 55: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	183, // 56: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
+	191, // 57: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
+	192, // 58: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
+	193, // 59: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
+	194, // 60: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
+	195, // 61: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
+	196, // 62: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
+	197, // 63: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
+	190, // 64: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	198, // 65: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	18,  // 66: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 67: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 68: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	24,  // 69: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	25,  // 70: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	27,  // 71: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	47,  // 72: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	49,  // 73: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	52,  // 74: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	72,  // 75: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 76: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	77,  // 77: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	116, // 78: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	69,  // 79: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
+	67,  // 80: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	80,  // 81: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	82,  // 82: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 83: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	84,  // 84: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	42,  // 85: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 86: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	55,  // 87: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	106, // 88: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	114, // 89: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	110, // 90: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	94,  // 91: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	97,  // 92: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	40,  // 93: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	36,  // 94: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	39,  // 95: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	170, // 96: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	173, // 97: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	180, // 98: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	199, // 99: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
+	200, // 100: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
+	201, // 101: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
+	202, // 102: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
+	203, // 103: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
+	204, // 104: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	184, // 105: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	204, // 106: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	204, // 107: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	16,  // 108: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	204, // 109: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 110: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	205, // 111: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	206, // 112: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	207, // 113: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	207, // 114: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	204, // 115: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	204, // 116: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 117: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	204, // 118: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 119: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	205, // 120: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 121: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	205, // 122: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	206, // 123: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	35,  // 124: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	208, // 125: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	37,  // 126: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	204, // 127: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	207, // 128: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	207, // 129: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	204, // 130: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 131: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	204, // 132: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 133: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	204, // 134: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 135: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 136: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 137: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	207, // 138: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	207, // 139: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	204, // 140: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	209, // 141: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	50,  // 142: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	210, // 143: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	211, // 144: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	204, // 145: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 146: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
+	207, // 147: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	207, // 148: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	204, // 149: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	54,  // 150: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	56,  // 151: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 152: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	204, // 153: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	59,  // 154: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	61,  // 155: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	58,  // 156: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	204, // 157: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	59,  // 158: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
+	64,  // 159: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	72,  // 160: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	65,  // 161: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	66,  // 162: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	63,  // 163: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	190, // 164: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	204, // 165: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	212, // 166: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	213, // 167: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	204, // 168: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 169: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	204, // 170: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	213, // 171: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	214, // 172: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	215, // 173: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	216, // 174: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
+	214, // 175: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	71,  // 176: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 177: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	215, // 178: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	216, // 179: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	209, // 180: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	214, // 181: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	74,  // 182: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 183: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	209, // 184: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	216, // 185: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	214, // 186: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	210, // 187: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	216, // 188: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 189: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	217, // 190: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	218, // 191: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	214, // 192: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	219, // 193: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	216, // 194: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	214, // 195: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	220, // 196: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	216, // 197: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	214, // 198: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	85,  // 199: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	209, // 200: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	216, // 201: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	207, // 202: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	221, // 203: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	86,  // 204: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	222, // 205: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	210, // 206: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	85,  // 207: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	214, // 208: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	215, // 209: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	219, // 210: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	91,  // 211: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	209, // 212: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	216, // 213: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	89,  // 214: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	185, // 215: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	186, // 216: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	90,  // 217: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	210, // 218: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	92,  // 219: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
+	205, // 220: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	207, // 221: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	221, // 222: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	210, // 223: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	214, // 224: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	99,  // 225: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	100, // 226: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	101, // 227: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	216, // 228: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	95,  // 229: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	102, // 230: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	214, // 231: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	98,  // 232: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	98,  // 233: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	216, // 234: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 235: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 236: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	94,  // 237: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	102, // 238: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 239: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	107, // 240: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	189, // 241: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	109, // 242: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	109, // 243: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	112, // 244: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	111, // 245: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	109, // 246: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	109, // 247: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	187, // 248: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	188, // 249: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	189, // 250: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	189, // 251: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	204, // 252: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	122, // 253: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	120, // 254: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	119, // 255: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	118, // 256: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	117, // 257: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	121, // 258: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	190, // 259: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 260: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 261: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 262: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 263: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 264: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 265: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 266: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 267: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 268: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 269: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 270: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 271: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 272: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 273: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 274: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 275: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 276: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 277: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 278: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 279: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 280: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 281: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 282: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	72,  // 283: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 284: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 285: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	82,  // 286: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 287: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 288: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	110, // 289: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	116, // 290: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	114, // 291: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	106, // 292: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	106, // 293: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 294: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 295: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	170, // 296: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	173, // 297: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 298: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 299: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 300: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
+	22,  // 301: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 302: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	180, // 303: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 304: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 305: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 306: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
+	214, // 307: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	212, // 308: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	171, // 309: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	223, // 310: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	223, // 311: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	224, // 312: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	215, // 313: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	225, // 314: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 315: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 316: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	226, // 317: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	226, // 318: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 319: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	212, // 320: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 321: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
+	212, // 322: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
+	16,  // 323: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 324: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	223, // 325: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	204, // 326: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 327: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	223, // 328: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	225, // 329: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 330: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 331: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
+	223, // 332: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
+	207, // 333: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	189, // 334: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	116, // 335: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 336: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 337: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 338: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 339: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 340: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 341: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	125, // 342: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 343: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 344: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 345: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 346: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 347: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 348: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 349: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 350: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 351: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	78,  // 352: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 353: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	68,  // 354: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	70,  // 355: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 356: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 357: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	81,  // 358: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 359: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 360: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	108, // 361: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 362: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	115, // 363: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	113, // 364: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	104, // 365: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	105, // 366: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 367: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	103, // 368: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	169, // 369: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	172, // 370: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	174, // 371: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	175, // 372: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	177, // 373: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
+	176, // 374: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	178, // 375: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	179, // 376: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	181, // 377: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	182, // 378: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	183, // 379: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
+	123, // 380: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	127, // 381: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	128, // 382: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	129, // 383: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	130, // 384: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	131, // 385: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	132, // 386: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	126, // 387: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	133, // 388: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	134, // 389: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	135, // 390: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	136, // 391: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	137, // 392: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	138, // 393: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	139, // 394: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	140, // 395: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	141, // 396: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	142, // 397: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	143, // 398: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	144, // 399: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	145, // 400: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	146, // 401: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	147, // 402: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	148, // 403: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	149, // 404: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	150, // 405: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	151, // 406: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 407: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	152, // 408: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	153, // 409: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	154, // 410: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	155, // 411: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	156, // 412: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	157, // 413: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	158, // 414: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	159, // 415: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	160, // 416: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	161, // 417: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	162, // 418: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
+	163, // 419: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	164, // 420: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	165, // 421: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	166, // 422: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	167, // 423: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	168, // 424: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
+	124, // 425: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	381, // [381:426] is the sub-list for method output_type
+	336, // [336:381] is the sub-list for method input_type
+	336, // [336:336] is the sub-list for extension type_name
+	336, // [336:336] is the sub-list for extension extendee
+	0,   // [0:336] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -16593,6 +16754,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_InitRoutes)(nil),
 		(*ClientFrame_SetClusters)(nil),
 		(*ClientFrame_SetRoutes)(nil),
+		(*ClientFrame_ActivateCluster)(nil),
 		(*ClientFrame_Spread)(nil),
 		(*ClientFrame_Drain)(nil),
 		(*ClientFrame_CopyValues)(nil),
@@ -16689,7 +16851,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   178,
+			NumMessages:   180,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

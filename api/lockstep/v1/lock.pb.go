@@ -2508,7 +2508,7 @@ type Rejection struct {
 	EndReason EndReason `protobuf:"varint,10,opt,name=end_reason,json=endReason,proto3,enum=lockstep.v1.EndReason" json:"end_reason,omitempty"`
 	// With REASON_MOVED: the cluster that owns the path.
 	Cluster string `protobuf:"bytes,11,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	// With REASON_MOVING: this cluster serves no path until an operator confirms its routes.
+	// With REASON_MOVING: this cluster serves no path until an operator activates it.
 	Unconfirmed bool `protobuf:"varint,12,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	// With REASON_ALREADY_RUN: the record.
 	Run           *Run `protobuf:"bytes,13,opt,name=run,proto3" json:"run,omitempty"`
@@ -3308,10 +3308,12 @@ type FederatedCluster struct {
 	// Counts the changes of its state. Modulo 3, it is 0 for an active cluster, 1 for one that leaves, and 2 for a removed one.
 	Stage uint32 `protobuf:"varint,3,opt,name=stage,proto3" json:"stage,omitempty"`
 	// host:port of its nodes. revision counts their changes.
-	Addresses     []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	Revision      uint32   `protobuf:"varint,5,opt,name=revision,proto3" json:"revision,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Addresses []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Revision  uint32   `protobuf:"varint,5,opt,name=revision,proto3" json:"revision,omitempty"`
+	// Where its predecessors ran, newest first. revision also counts these changes.
+	FormerAddresses []string `protobuf:"bytes,6,rep,name=former_addresses,json=formerAddresses,proto3" json:"former_addresses,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FederatedCluster) Reset() {
@@ -3377,6 +3379,13 @@ func (x *FederatedCluster) GetRevision() uint32 {
 		return x.Revision
 	}
 	return 0
+}
+
+func (x *FederatedCluster) GetFormerAddresses() []string {
+	if x != nil {
+		return x.FormerAddresses
+	}
+	return nil
 }
 
 // RouteTable is what one cluster knows of its federation. It is the truth about the cluster's own ranges, and a hint about the others.
@@ -4102,13 +4111,14 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06source\x18\x04 \x01(\tR\x06source\x12\x16\n" +
 	"\x06digest\x18\x05 \x01(\x06R\x06digest\x12\x18\n" +
-	"\aarrival\x18\x06 \x01(\x04R\aarrival\"\x8c\x01\n" +
+	"\aarrival\x18\x06 \x01(\x04R\aarrival\"\xb7\x01\n" +
 	"\x10FederatedCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05stage\x18\x03 \x01(\rR\x05stage\x12\x1c\n" +
 	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x1a\n" +
-	"\brevision\x18\x05 \x01(\rR\brevision\"\xe5\x01\n" +
+	"\brevision\x18\x05 \x01(\rR\brevision\x12)\n" +
+	"\x10former_addresses\x18\x06 \x03(\tR\x0fformerAddresses\"\xe5\x01\n" +
 	"\n" +
 	"RouteTable\x12\x1e\n" +
 	"\n" +

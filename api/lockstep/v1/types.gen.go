@@ -930,6 +930,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "set_clusters"
 	case *ClientFrame_SetRoutes:
 		return "set_routes"
+	case *ClientFrame_ActivateCluster:
+		return "activate_cluster"
 	case *ClientFrame_Spread:
 		return "spread"
 	case *ClientFrame_Drain:

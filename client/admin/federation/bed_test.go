@@ -36,7 +36,7 @@ func inBedWith(t *testing.T, cfg nodestest.Config, test func(t *testing.T, b *be
 
 func (b *bed) at(cluster string) *client.Cluster {
 	routing, _ := b.Clusters[cluster].Connect(b.t)
-	c, disconnect, err := backend.Of(routing).Dial(cluster, nil)
+	c, disconnect, err := backend.Of(routing).Dial(b.Clusters[cluster].Name(), nil)
 	require.NoError(b.t, err)
 	b.t.Cleanup(disconnect)
 	return c
@@ -118,6 +118,10 @@ func (b *bed) moveAndDie(to string, phase federation.Phase) {
 	<-dead
 }
 
-func (b *bed) sync(home string, clusters ...string) error {
-	return b.NewOperator(b.t, home).Sync(b.t.Context(), federation.SyncOptions{Clusters: clusters})
+func (b *bed) sync(home string) error {
+	return b.NewOperator(b.t, home).Sync(b.t.Context(), federation.SyncOptions{})
+}
+
+func (b *bed) activate(home, name string, clusters ...string) error {
+	return b.NewOperator(b.t, home).Activate(b.t.Context(), name, federation.ActivateOptions{OldClusterStopped: true, Clusters: clusters})
 }

@@ -1,96 +1,124 @@
 package federation
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"lockstep/api/routes"
+	"lockstep/client/admin"
+	"lockstep/internal/prose"
 )
 
-// Init makes the home cluster the first one of a federation, and the owner of all paths. Its clients notice nothing.
-//
-// Never call it for a cluster that has lost its data while others of its federation still run: both would serve their paths.
-// Use Add at one of those.
+// Init makes a standalone home cluster the first one of a federation. It keeps all paths, and its
+// clients notice nothing. For an active member of that federation, Init is the same as Sync.
 func (o *Operator) Init(ctx context.Context, federation string) error {
 	c, err := o.connect(o.home.Name())
 	if err != nil {
 		return err
 	}
 	table, _, err := c.admin.Routes(ctx)
-	if err == nil && (table == nil || !table.Confirmed || table.Federation != federation) {
-		err = c.admin.InitRoutes(ctx, federation)
-	}
-	if err != nil {
+	switch {
+	case err != nil:
 		return c.wrap(err)
+	case table == nil:
+		if err := o.checkUnused(ctx, federation); err != nil {
+			return err
+		}
+		if err := c.admin.InitRoutes(ctx, federation); err != nil {
+			return c.wrap(err)
+		}
+	case table.Federation != federation:
+		return reject("cluster %s already belongs to federation %s", c.name, table.Federation)
+	case !table.Confirmed:
+		return reject("cluster %s is inactive, and init only works on a standalone cluster: see `lockstep routes activate --help`", c.name)
 	}
 	return o.Sync(ctx, SyncOptions{})
 }
 
-// Add adds the cluster that has a node at one of the addresses, and returns its name. A new cluster must be empty, and owns nothing
-// until ranges are moved to it. A cluster that was restored or formed again gets the ranges of its predecessor, which must have stopped.
-// All clusters must answer, and must be confirmed before a new one is added.
+// checkUnused rejects a federation name under which a configured cluster has served.
+func (o *Operator) checkUnused(ctx context.Context, federation string) error {
+	v := o.newSurvey(probeTimeout)
+	v.extend(ctx)
+	for _, n := range v.nodes {
+		if n.federation == federation && n.table != nil && len(n.table.Routes) > 0 {
+			return reject("federation %s already exists, at cluster %s: restart the nodes of %s with the option federation: %[1]s",
+				federation, n.name, o.home.Name())
+		}
+	}
+	return nil
+}
+
+// Add joins the empty cluster that has a node at one of the addresses, and returns its name, which
+// must be unused or removed. The cluster owns nothing until ranges are moved to it. All other clusters
+// must be active. For an active member, Add only finishes an interrupted call and records addresses.
 func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions) (string, error) {
+	o.reset()
+	defer o.reset()
 	if err := o.begin(ctx); err != nil {
 		return "", err
 	}
-	c, err := o.dial("", addresses)
+	c, err := o.dialAddresses(ctx, addresses...)
 	if err != nil {
 		return "", err
 	}
-	c.name = "at " + strings.Join(addresses, ", ")
-	if err := o.examine(ctx, c); err != nil {
+	if c.table.Removed() {
 		c.disconnect()
-		return "", err
+		return "", errRemoved(c.name)
 	}
 	o.keep(c)
-	o.learn(c)
-	if entry, _ := o.known.Find(c.name); entry.State() == routes.Removed {
-		if err := c.copySettings(ctx, o.clusters[o.home.Name()], opts); err != nil { // it has missed all changes since
+	s, v := o.collectStatus(ctx), o.newSurvey(probeTimeout)
+	v.extend(ctx, o.known...)
+	if err := cmp.Or(s.failures(), v.checkUnique(c), o.checkConflicts(ctx, s, v)); err != nil {
+		return "", err
+	}
+	if _, listed := s.member(c.name); !listed || !c.isActive() {
+		if err := o.join(ctx, s, c, opts); err != nil {
 			return "", err
 		}
-		o.advance(entry)
 	}
-	return c.name, o.Sync(ctx, opts)
+	return c.name, o.propagate(ctx, o.collectStatus(ctx), opts)
 }
 
-// examine rejects a cluster that must not be added. It sets the cluster's name.
-func (o *Operator) examine(ctx context.Context, c *cluster) error {
-	if err := c.fetch(ctx, o.federation); err != nil {
-		return err
+func (o *Operator) join(ctx context.Context, s *Status, c *cluster, opts SyncOptions) error {
+	if len(s.Routes) == 0 {
+		return reject("cluster %s is inactive: run `lockstep routes add` at an active cluster, or see `lockstep routes activate --help`",
+			o.home.Name())
 	}
-	c.name = c.table.Cluster
-	s := o.collectStatus(ctx)
 	for _, m := range s.Clusters {
-		if m.Err != nil {
-			continue
-		}
-		if m.Name == c.name && m.Table.Self().Epoch != c.table.Self().Epoch {
-			return reject("another cluster named %s still runs at %q: stop it, or give the new one another name", c.name, m.Addresses)
-		}
-		if node, shared := sharedNode(m, c); shared && m.Name != c.name {
-			return reject("clusters %s and %s both have a node %s, whose certificate would fit both: rename one", m.Name, c.name, node)
+		if err := c.checkMayJoin(s, m); err != nil {
+			return err
 		}
 	}
-	if _, known := o.known.Find(c.name); known {
+	state, err := c.admin.Range(ctx, routes.Range{Prefix: routes.Root})
+	if err != nil {
+		return c.wrap(err)
+	}
+	if len(c.table.Routes) > 0 || state.Busy > 0 || state.Records() > 0 {
+		return reject("cluster %s has routes, locks, values, rate limiters or run records, which it would lose: add an empty cluster", c.name)
+	}
+	o.known = o.known.Merge(routes.Cluster{Name: c.name})
+	if entry, _ := o.known.Find(c.name); entry.State() == routes.Removed {
+		o.known = o.known.Merge(routes.Cluster{Name: c.name, Stage: entry.Stage + 1})
+	}
+	return o.admit(ctx, c, ActivateOptions{Copied: opts.Copied})
+}
+
+// checkMayJoin rejects adding c beside a member, or in its place. After an interrupted Add, the
+// member may be c itself.
+func (c *cluster) checkMayJoin(s *Status, m Member) error {
+	if m.Name == c.name {
+		if m.Epoch != c.table.Self().Epoch || len(c.table.Routes) > 0 || len(s.Routes.OwnedBy(c.name)) > 0 {
+			return reject("the federation already has a cluster named %s: to replace it, run `lockstep routes activate %s --address ADDRESS`",
+				c.name, prose.ShellArg(c.name, "CLUSTER"))
+		}
 		return nil
 	}
-	if _, knowsHome := c.table.Clusters.Find(o.home.Name()); knowsHome {
-		return nil // an earlier attempt has told it
+	if !m.isActive() {
+		return errInactive(m.Name)
 	}
-	// Add ends with a sync, which would let a wiped cluster grant locks before its operator has waited for the old holders.
-	for _, m := range s.Clusters {
-		if m.Err == nil && !m.Table.Confirmed {
-			return reject("cluster %s is not confirmed, and adding %s would confirm it: if it has lost data, "+
-				"wait until its old holders have stopped; then run `lockstep routes sync`, and add %[2]s", m.Name, c.name)
-		}
-	}
-	status, err := c.admin.Status(ctx, "")
-	switch {
-	case err != nil:
-		return c.wrap(err)
-	case len(c.table.Routes) > 0 || status.Locks > 0:
-		return reject("cluster %s has routes, locks or values of its own, which it would lose: add an empty cluster", c.name)
+	if node, shared := sharedNode(m, c); shared {
+		return reject("clusters %s and %s both have a node %s, whose certificate would fit both: rename one", m.Name, c.name, node)
 	}
 	return nil
 }
@@ -106,16 +134,10 @@ func sharedNode(m Member, c *cluster) (node string, shared bool) {
 	return "", false
 }
 
-// advance notes that a cluster enters its next state.
-func (o *Operator) advance(entry routes.Cluster) {
-	entry.Stage++
-	o.known = o.known.Merge(entry)
-}
-
 // Remove moves all ranges of a cluster away, and then removes it. Slots are divided among the other clusters. Whole namespaces go to the
 // cluster heir or, if that is empty, to the first by name. All clusters must answer.
 //
-// The cluster gets no more ranges from the start, also if Remove fails. Until it is stopped, it tells clients where their paths are.
+// The cluster gets no more ranges from the start, also if Remove fails. Removal is final: the cluster only redirects clients.
 func (o *Operator) Remove(ctx context.Context, name, heir string, opts MoveOptions) error {
 	s, err := o.Status(ctx)
 	if err != nil {
@@ -166,8 +188,16 @@ func (o *Operator) enter(ctx context.Context, name string, state routes.State) e
 			return reject("cluster %s still routes ranges to %s: try again", other, name)
 		}
 	}
-	o.advance(entry)
-	return o.exchange(ctx, names...)
+	entry.Stage++
+	// The cluster records its removal first. Otherwise an interruption could leave it able to serve,
+	// but excluded from revocations.
+	c := o.clusters[name]
+	update := admin.ClusterUpdate{Federation: o.federation, Clusters: routes.Clusters{entry}, Expected: c.table.Clusters}
+	if err := c.admin.SetClusters(ctx, update); err != nil {
+		return c.wrap(err)
+	}
+	o.known = o.known.Merge(entry)
+	return o.exchange(ctx, o.known.Names()...)
 }
 
 // active returns the names of the clusters that may get ranges.

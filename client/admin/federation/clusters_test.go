@@ -54,6 +54,8 @@ func TestSlotsAreBalancedWhenClustersComeAndGo(t *testing.T) {
 		require.ErrorContains(t, b.Operator.Move(t.Context(), orders, "a", opts), "cluster a is removed")
 
 		moved = 0
+		b.Clusters["a"].Restore(nil)
+		b.Operator = b.NewOperator(t, "b")
 		_, err := b.NewOperator(t, "b").Add(t.Context(), b.Clusters["a"].Addresses(), federation.SyncOptions{})
 		require.NoError(t, err)
 		require.NoError(t, b.Operator.Balance(t.Context(), "/orders", opts))
@@ -88,12 +90,12 @@ func TestRestoredClusterServesNothingUntilAllHaveAnswered(t *testing.T) {
 
 		b.Clusters["a"].Restore(backup)
 		b.Clusters["c"].Crash("c1")
-		require.ErrorContains(t, b.sync("a"), "if it is gone for good, restore it or start an empty cluster named c")
+		require.ErrorContains(t, b.activate("a", "a"), "if it is gone for good, restore it or start an empty cluster named c")
 		b.Clusters["c"].Restart("c1")
 		require.Empty(t, b.owners("/users/1"))
 		require.Equal(t, []string{"b"}, b.owners("/orders/1"))
 
-		require.NoError(t, b.sync("a"))
+		require.NoError(t, b.activate("a", "a"))
 		require.Equal(t, []string{"b"}, b.owners("/orders/1"))
 		require.GreaterOrEqual(t, b.hold("a", "/users/1").Floor(), lost.Token())
 		require.Zero(t, b.state("a", orders).Busy)
@@ -109,24 +111,9 @@ func TestWipedClusterGetsItsRangesBack(t *testing.T) {
 		b.Clusters["b"].Restore(nil)
 		require.Empty(t, b.owners("/orders/1"))
 		require.Equal(t, []string{"a"}, b.owners("/users/1"))
-		require.ErrorContains(t, b.sync("b"), "cluster b knows no routes")
-		require.NoError(t, b.sync("c"))
+		require.ErrorContains(t, b.activate("b", "b"), "no active cluster was found")
+		require.NoError(t, b.activate("c", "b"))
 		require.GreaterOrEqual(t, b.hold("b", "/orders/1").Floor(), lost.Token())
-	})
-}
-
-func TestAddingAClusterDoesNotConfirmAWipedOne(t *testing.T) {
-	inBed(t, func(t *testing.T, b *bed) {
-		b.Move(t, "/orders", "b")
-		b.Clusters["b"].Restore(nil)
-		d := b.StartCluster(t, "d")
-		_, err := b.NewOperator(t, "a").Add(t.Context(), d.Addresses(), federation.SyncOptions{})
-		require.ErrorContains(t, err, "cluster b is not confirmed, and adding d would confirm it")
-		require.Empty(t, b.owners("/orders/1"))
-
-		require.NoError(t, b.sync("a"))
-		_, err = b.NewOperator(t, "a").Add(t.Context(), d.Addresses(), federation.SyncOptions{})
-		require.NoError(t, err)
 	})
 }
 
@@ -135,10 +122,10 @@ func TestBackupsAloneDoNotKnowAllClusters(t *testing.T) {
 		for _, c := range b.Clusters {
 			c.Restore(c.Backup())
 		}
-		require.ErrorContains(t, b.sync("a"), "list all clusters")
-		require.ErrorContains(t, b.sync("a", "a", "b", "c", "d"), "list all clusters")
+		require.ErrorContains(t, b.activate("a", "a"), "list all clusters")
+		require.ErrorContains(t, b.activate("a", "a", "a", "b", "c", "d"), "list all clusters")
 		require.Empty(t, b.owners("/orders"))
-		require.NoError(t, b.sync("a", "c", "b", "a"))
+		require.NoError(t, b.activate("a", "a", "c", "b", "a"))
 		require.Equal(t, []string{"a"}, b.owners("/orders"))
 	})
 }
@@ -146,9 +133,9 @@ func TestBackupsAloneDoNotKnowAllClusters(t *testing.T) {
 func TestFirstClusterOfAnotherFederationIsNotAdded(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		d := b.StartCluster(t, "d")
-		require.NoError(t, b.NewOperator(t, "d").Init(t.Context(), "test"))
+		require.NoError(t, b.NewOperator(t, "d").Activate(t.Context(), "d", federation.ActivateOptions{First: true}))
 		_, err := b.Operator.Add(t.Context(), d.Addresses(), federation.SyncOptions{})
-		require.ErrorContains(t, err, "cluster d has routes, locks or values of its own")
+		require.ErrorContains(t, err, "cluster d has routes, locks")
 	})
 }
 
@@ -159,6 +146,6 @@ func TestReadThatRunsOutOfTimeNamesTheUnconfirmedCluster(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 1060*time.Millisecond) // during the second attempt
 		defer cancel()
 		_, err := c.Value(ctx, "/x")
-		require.ErrorContains(t, err, "new, wiped or restored")
+		require.ErrorContains(t, err, "inactive")
 	})
 }

@@ -40,7 +40,7 @@ func TestMoveKeepsItsDataIfTheTargetLosesItsCopy(t *testing.T) {
 					runJob()
 
 					require.Error(t, b.moveWith("b", phase, func() { b.Clusters["b"].Restore(backup) }))
-					require.NoError(t, b.sync("a"))
+					b.Activate(t, "a", "b")
 					require.Equal(t, "kept", b.get("b", "/orders/1"))
 					require.Empty(t, b.get("b", "/orders/2"))
 					b.hold("b", "/orders/1")
@@ -61,7 +61,7 @@ func TestRestoredTargetGetsRateLimitersAlthoughTheDigestMatches(t *testing.T) {
 		backup := b.Clusters["b"].Backup()
 		b.moveAndDie("b", federation.PhaseGiven)
 		b.Clusters["b"].Restore(backup)
-		require.NoError(t, b.sync("a"))
+		b.Activate(t, "a", "b")
 		require.EqualValues(t, 1, b.state("b", orders).Limiters)
 	})
 }
@@ -72,7 +72,7 @@ func (b *bed) leavePending() {
 	table, _, err := admin.New(b.at("a")).Routes(b.t.Context())
 	require.NoError(b.t, err)
 	for _, name := range []string{"b", "c"} {
-		require.NoError(b.t, admin.New(b.at(name)).SetRoutes(b.t.Context(), table, false /* confirm */))
+		require.NoError(b.t, admin.New(b.at(name)).SetRoutes(b.t.Context(), table))
 	}
 }
 

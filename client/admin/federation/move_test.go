@@ -238,7 +238,7 @@ func TestMoveRejectsBeforeItPausesAnything(t *testing.T) {
 			require.NoError(t, s.End(t.Context()))
 		},
 		"cluster b: get routes: the service is not available": func(t *testing.T, b *bed) { b.Clusters["b"].Crash("b1") },
-		"cluster b is new, wiped or restored":                 func(t *testing.T, b *bed) { b.Clusters["b"].Restore(b.Clusters["b"].Backup()) },
+		"cluster b is inactive":                               func(t *testing.T, b *bed) { b.Clusters["b"].Restore(b.Clusters["b"].Backup()) },
 	} {
 		t.Run(want, func(t *testing.T) {
 			inBedWith(t, nodestest.Config{Nodes: 1, Tune: func(c *nodes.Config) { c.Limits.ValueBytes = 4096 }}, func(t *testing.T, b *bed) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -55,6 +56,27 @@ func (o *Operator) Close() {
 	clear(o.clusters)
 }
 
+// reset discards all connections, and what was learned but possibly never published.
+func (o *Operator) reset() {
+	o.Close()
+	o.known = nil
+}
+
+// dialAddresses connects to whichever cluster of the federation is at the addresses, and reads its table.
+func (o *Operator) dialAddresses(ctx context.Context, addresses ...string) (*cluster, error) {
+	c, err := o.dial("", addresses)
+	if err != nil {
+		return nil, err
+	}
+	c.name = "at " + strings.Join(addresses, ", ")
+	if err := c.fetch(ctx, o.federation); err != nil {
+		c.disconnect()
+		return nil, err
+	}
+	c.name = c.table.Cluster
+	return c, nil
+}
+
 func (o *Operator) dial(name string, addresses []string) (*cluster, error) {
 	c, disconnect, err := backend.Of(o.home).Dial(name, addresses)
 	if err != nil {
@@ -90,6 +112,19 @@ func (o *Operator) connect(name string) (*cluster, error) {
 	return c, nil
 }
 
+func (c *cluster) id() string { return backend.Of(c.client).ClusterID() }
+
+func (c *cluster) isActive() bool { return c.table.Confirmed }
+
+// checkCurrent rejects a cluster that is older than the federation's entry for its name.
+func (c *cluster) checkCurrent(entry routes.Cluster) error {
+	if c.table.Self().Epoch >= entry.Epoch {
+		return nil
+	}
+	return reject("this cluster %s was replaced by a later one at %q: stop it. If the later one is gone, restore or wipe this one again; "+
+		"if a clock was wrong, with --above-token or form.first-token above %d", c.name, entry.Addresses, entry.Epoch)
+}
+
 // wrap adds the name of the cluster to an error.
 func (c *cluster) wrap(err error) error {
 	if err == nil {
@@ -121,7 +156,13 @@ func (c *cluster) fetch(ctx context.Context, federation string) error {
 // learn notes what a cluster's last response says of the clusters.
 func (o *Operator) learn(c *cluster) {
 	o.federation = c.table.Federation
-	o.known = o.known.Merge(c.table.Clusters...)
+	news := slices.Clone(c.table.Clusters)
+	for i := range news {
+		if news[i].Name == c.name && !c.isActive() {
+			news[i].Epoch = 0 // only announce may publish it, because that deactivates the predecessor
+		}
+	}
+	o.known = o.known.Merge(news...)
 }
 
 // read fetches the tables of some clusters.
@@ -163,8 +204,19 @@ type Member struct {
 	Err   error
 	Table *routes.Table
 	Drain admin.Drain
-	// Client talks to this cluster alone, until the Operator is closed.
+	// Client talks to this cluster alone, until the next Add, Activate or Close.
 	Client *client.Cluster
+}
+
+func (m Member) isActive() bool { return m.Err == nil && m.Table.Confirmed }
+
+func (s *Status) member(name string) (Member, bool) {
+	for _, m := range s.Clusters {
+		if m.Name == name {
+			return m, true
+		}
+	}
+	return Member{}, false
 }
 
 // Status asks all clusters for their tables, and changes nothing. It fails only if the home cluster does.
@@ -209,6 +261,10 @@ func (o *Operator) askAll(ctx context.Context) *Status {
 		}
 		c := o.clusters[m.Name]
 		o.learn(c)
+		m.Err = c.checkCurrent(m.Cluster)
+		if m.Err != nil {
+			continue
+		}
 		m.Table, m.Drain = c.table, c.drain
 		m.Client = c.client
 		if c.table.Confirmed {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"reflect"
 	"slices"
-	"strings"
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
@@ -107,49 +106,23 @@ func (o *Operator) copyToAll(ctx context.Context, s *Status, opts SyncOptions) e
 	return failed
 }
 
-// copyToEmpty gives settings to the clusters that have never had routes. A wiped cluster has no permissions, and would let everybody do
-// everything in the ranges of its predecessor. At least one cluster must have routes.
-func (o *Operator) copyToEmpty(ctx context.Context, all []*cluster, opts SyncOptions) error {
-	source := all[slices.IndexFunc(all, func(c *cluster) bool { return len(c.table.Routes) > 0 })]
-	for _, c := range all {
-		if c.table.Confirmed && (!source.table.Confirmed || c.name == o.home.Name()) {
-			source = c
-		}
-	}
-	for _, c := range all {
-		if len(c.table.Routes) > 0 {
-			continue
-		}
-		if err := c.copySettings(ctx, source, opts); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// checkRestored refuses to confirm a cluster whose settings are those of no confirmed one. Its backup may allow what was forbidden since.
-func (c *cluster) checkRestored(ctx context.Context, all []*cluster) error {
-	have, err := readSettings(ctx, c.client)
-	if err != nil {
-		return c.wrap(err)
-	}
-	var rejection error
+// refreshSettings gives an inactive cluster the settings of an active one. A backup may allow what
+// has been denied since, and a wiped cluster allows everything. If no cluster is active, a restored
+// one keeps its settings, and a wiped one gets those of a restored one.
+func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*cluster, opts SyncOptions) error {
+	source := c
 	for _, other := range all {
-		if !other.table.Confirmed {
-			continue
+		switch {
+		case other.isActive() && (!source.isActive() || other.name == o.home.Name()):
+			source = other
+		case len(other.table.Routes) > 0 && len(source.table.Routes) == 0:
+			source = other
 		}
-		current, err := readSettings(ctx, other.client)
-		if err != nil {
-			return other.wrap(err)
-		}
-		parts := have.differences(current)
-		if len(parts) == 0 {
-			return nil
-		}
-		rejection = reject("cluster %s was restored with other %s than %s has, so it was not confirmed: "+
-			"`lockstep routes sync --from %[3]s` replaces them", c.name, strings.Join(parts, ", "), other.name)
 	}
-	return rejection
+	if source == c {
+		return nil
+	}
+	return c.copySettings(ctx, source, opts)
 }
 
 func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOptions) error {

@@ -8,24 +8,33 @@ import (
 
 	"lockstep/api/routes"
 	"lockstep/client"
+	"lockstep/client/admin"
 )
 
 // maxRounds bounds how often tables are read again, because others have changed them meanwhile.
 const maxRounds = 8
 
-// agree tells some clusters all that is known of the clusters, and returns their tables from after that.
+// agree tells some active clusters all that is known of the clusters, and returns their tables from after that.
 func (o *Operator) agree(ctx context.Context, names []string) ([]*cluster, error) {
 	for range maxRounds {
 		all, err := o.read(ctx, names...)
 		if err != nil {
 			return nil, err
 		}
+		for _, c := range all {
+			if c.table.Removed() {
+				return nil, errRemoved(c.name)
+			}
+			if !c.isActive() {
+				return nil, errInactive(c.name)
+			}
+		}
 		behind := slices.DeleteFunc(slices.Clone(all), func(c *cluster) bool { return c.table.Clusters.Equal(o.known) })
 		if len(behind) == 0 {
 			return all, nil
 		}
 		for _, c := range behind {
-			if err := c.admin.SetClusters(ctx, o.federation, o.known); err != nil {
+			if err := c.admin.SetClusters(ctx, admin.ClusterUpdate{Federation: o.federation, Clusters: o.known}); err != nil {
 				return nil, c.wrap(err)
 			}
 		}
@@ -51,18 +60,13 @@ func (o *Operator) exchange(ctx context.Context, names ...string) error {
 		if err != nil {
 			return err
 		}
-		for _, c := range all {
-			if !c.table.Confirmed {
-				return reject("cluster %s is new, wiped or restored, and not confirmed yet: run `lockstep routes sync`", c.name)
-			}
-		}
 		merged := merge(all)
 		behind := slices.DeleteFunc(all, func(c *cluster) bool { return slices.Equal(c.table.Routes, merged.Routes) })
 		if len(behind) == 0 {
 			break
 		}
 		for _, c := range behind {
-			if err := c.admin.SetRoutes(ctx, merged, false /* confirm */); err != nil {
+			if err := c.admin.SetRoutes(ctx, merged); err != nil {
 				return c.wrap(err)
 			}
 		}
@@ -72,38 +76,49 @@ func (o *Operator) exchange(ctx context.Context, names ...string) error {
 
 // SyncOptions are the options of Sync.
 type SyncOptions struct {
-	// Clusters names all clusters of the federation. Sync needs it if no cluster is confirmed, because a backup does not know those
-	// that were added later. If one is missing, two clusters may serve one path.
-	Clusters []string
-	// From names a cluster whose permissions, quotas, revocations, passwords and rules replace those of all others. If it is empty, only new
-	// and wiped clusters get those of another.
+	// From, if set, names a cluster whose permissions, quotas, passwords and rules replace those of all others.
 	From string
 	// Copied, if not nil, is called for each difference that was removed.
 	Copied func(Difference)
 }
 
-// Sync gives all clusters the same table, with the current addresses of their nodes. It finishes interrupted moves, confirms clusters
-// that are new, wiped or restored, and deletes what clusters have in the ranges of others.
+// Sync gives all active clusters the same table, with the current addresses of their nodes. It
+// finishes interrupted moves, and deletes what clusters have in the ranges of others. It never
+// activates a cluster, and deactivates replaced ones that have returned.
 //
-// If a cluster does not answer, Sync confirms none, does the rest without it, and returns its error.
+// If a cluster is unreachable or inactive, Sync does the rest without it and returns an error.
 func (o *Operator) Sync(ctx context.Context, opts SyncOptions) error {
 	s, err := o.Status(ctx)
 	if err != nil {
 		return err
 	}
+	v := o.newSurvey(statusTimeout)
+	v.extend(ctx, o.known...)
+	if err := o.deactivatePredecessors(ctx, s, v); err != nil {
+		return err
+	}
+	if err := o.checkConflicts(ctx, s, v); err != nil {
+		return err
+	}
+	failed := o.propagate(ctx, s, opts)
+	for _, m := range s.Clusters {
+		if m.Err == nil && !m.isActive() {
+			failed = errors.Join(failed, errInactive(m.Name))
+		}
+	}
+	return failed
+}
+
+// propagate brings the active clusters up to date with each other.
+func (o *Operator) propagate(ctx context.Context, s *Status, opts SyncOptions) error {
 	failed := s.failures()
 	if opts.From != "" {
 		failed = errors.Join(failed, o.copyToAll(ctx, s, opts))
 	}
-	if failed == nil {
-		failed = o.noteAddresses(ctx)
-	}
-	if failed == nil {
-		failed = o.confirm(ctx, opts)
-		s = o.collectStatus(ctx)
-	}
-	if failed == nil {
-		failed = s.failures()
+	for _, m := range s.Clusters {
+		if m.isActive() {
+			failed = errors.Join(failed, o.noteIdentity(ctx, o.clusters[m.Name]))
+		}
 	}
 	return errors.Join(failed, o.settle(ctx, s, ""))
 }
@@ -113,8 +128,8 @@ func (s *Status) failures() error {
 	var errs []error
 	for _, m := range s.Clusters {
 		if errors.Is(m.Err, client.ErrUnavailable) {
-			errs = append(errs, fmt.Errorf("%w; if it is gone for good, restore it or start an empty cluster named %s, "+
-				"wait until its old holders have stopped, and run `lockstep routes add` with its address", m.Err, m.Name))
+			errs = append(errs, fmt.Errorf("%w; if it is gone for good, restore it or start an empty cluster named %s; "+
+				"if it has new addresses, pass one to `lockstep routes activate` with --address", m.Err, m.Name))
 		} else {
 			errs = append(errs, m.Err)
 		}
@@ -122,61 +137,30 @@ func (s *Status) failures() error {
 	return errors.Join(errs...)
 }
 
-// noteAddresses asks all clusters where their nodes are.
-func (o *Operator) noteAddresses(ctx context.Context) error {
-	for _, name := range o.known.Names() {
-		if err := o.noteAddressesOf(ctx, o.clusters[name]); err != nil {
-			return err
-		}
+// noteIdentity adds a cluster's epoch and its nodes' addresses to what the Operator will publish.
+func (o *Operator) noteIdentity(ctx context.Context, c *cluster) error {
+	old, _ := o.known.Find(c.name)
+	if err := c.checkCurrent(old); err != nil {
+		return err
 	}
-	return nil
-}
-
-func (o *Operator) noteAddressesOf(ctx context.Context, c *cluster) error {
 	state, err := c.admin.Cluster(ctx)
 	if err != nil {
 		return c.wrap(err)
 	}
-	var addresses []string
+	next := routes.Cluster{Name: c.name, Epoch: c.table.Self().Epoch, Revision: old.Revision + 1, FormerAddresses: old.FormerAddresses}
 	for _, n := range state.Nodes[:min(len(state.Nodes), routes.MaxAddresses)] {
-		addresses = append(addresses, n.Address)
+		next.Addresses = append(next.Addresses, n.Address)
 	}
-	slices.Sort(addresses)
-	if entry, _ := o.known.Find(c.name); len(addresses) > 0 && !slices.Equal(entry.Addresses, addresses) {
-		o.known = o.known.Merge(routes.Cluster{Name: c.name, Addresses: addresses, Revision: entry.Revision + 1})
+	slices.Sort(next.Addresses)
+	if len(next.Addresses) == 0 {
+		next.Addresses = old.Addresses
 	}
-	return nil
-}
-
-// confirm gives the unconfirmed clusters the merge of all tables. It is Confirm in tla/Move.tla.
-func (o *Operator) confirm(ctx context.Context, opts SyncOptions) error {
-	names := o.known.Names()
-	all, err := o.agree(ctx, names)
-	if err != nil {
-		return err
+	if !c.isActive() {
+		former := slices.DeleteFunc(old.AllAddresses(), func(address string) bool { return slices.Contains(next.Addresses, address) })
+		next.FormerAddresses = former[:min(len(former), routes.MaxAddresses)]
 	}
-	merged := merge(all)
-	unconfirmed := slices.DeleteFunc(slices.Clone(all), func(c *cluster) bool { return c.table.Confirmed })
-	switch {
-	case !slices.Equal(names, merged.Clusters.Names()):
-		return reject("a cluster was added or removed meanwhile: try again")
-	case len(merged.Routes) == 0:
-		return reject("cluster %s knows no routes: run `lockstep routes add` with its address at another cluster, "+
-			"or `lockstep routes init` if it is the first", merged.Cluster)
-	case len(unconfirmed) == len(names) && !slices.Equal(names, slices.Sorted(slices.Values(opts.Clusters))):
-		return reject("all of %q were restored, and their backups do not know clusters that were added later: "+
-			"run `lockstep routes sync` at such a cluster, or list all clusters with --clusters", names)
-	}
-	if err := o.copyToEmpty(ctx, all, opts); err != nil {
-		return err
-	}
-	for _, c := range unconfirmed {
-		if err := c.checkRestored(ctx, all); err != nil {
-			return err
-		}
-		if err := c.admin.SetRoutes(ctx, merged, true /* confirm */); err != nil {
-			return c.wrap(err)
-		}
+	if next.Epoch != old.Epoch || !slices.Equal(next.Addresses, old.Addresses) {
+		o.known = o.known.Merge(next)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package render
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -23,6 +24,8 @@ type Routes struct {
 	Differences []federation.Difference `json:"differences,omitempty"`
 	Drains      []admin.Drain           `json:"drains,omitempty"`
 	Findings    []admin.Finding         `json:"findings"`
+	// Conflicts describes the clusters that claim the same ranges.
+	Conflicts []string `json:"conflicts,omitempty"`
 }
 
 // Route is a range with its cluster. Its State is "served", "no owner" or "no response".
@@ -32,7 +35,7 @@ type Route struct {
 	State   string `json:"state"`
 }
 
-// RoutesCluster is a cluster of a federation. Its State is "active", "leaving", "unconfirmed" or "no response".
+// RoutesCluster is a cluster of a federation. Its State is "active", "leaving", "inactive", "invalid" or "no response".
 type RoutesCluster struct {
 	Name      string   `json:"name"`
 	State     string   `json:"state"`
@@ -63,7 +66,7 @@ func NewRoutes(s *federation.Status, prefix string, explain func(error) string) 
 	if len(ownerless) > 0 {
 		v.Findings = append(v.Findings, admin.Finding{
 			Critical: true, What: "No cluster serves " + strings.Join(ownerless, ", ") + ".",
-			Remedy: "Unless a move is running, run `lockstep routes sync`.",
+			Remedy: "If all clusters are active and no move is running, run `lockstep routes sync`.",
 		})
 	}
 	return v
@@ -72,6 +75,11 @@ func NewRoutes(s *federation.Status, prefix string, explain func(error) string) 
 func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 	state := m.State().String()
 	switch {
+	case errors.Is(m.Err, client.ReasonRoutes):
+		state = "invalid"
+		v.Findings = append(v.Findings, admin.Finding{
+			Critical: true, What: prose.Capitalize(explain(m.Err)) + ".", Remedy: `See "Restoring a cluster" in docs/scaling.md.`,
+		})
 	case m.Err != nil:
 		state = noResponse
 		v.Findings = append(v.Findings, admin.Finding{
@@ -79,14 +87,11 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 			Remedy: `Start its nodes. If it is gone for good, see "Restoring a cluster" in docs/scaling.md.`,
 		})
 	case !m.Table.Confirmed:
-		state = "unconfirmed"
-		remedy := "Run `lockstep routes sync`."
-		if len(m.Table.Routes) == 0 {
-			remedy = "If it has lost its data, wait until its old holders have stopped. " +
-				"Run `lockstep routes add` with its address at another cluster. If it is the first: `lockstep routes init --help`."
-		}
+		state = "inactive"
 		v.Findings = append(v.Findings, admin.Finding{
-			Critical: true, What: "Cluster " + m.Name + " is new, wiped or restored, and serves no path until it is confirmed.", Remedy: remedy,
+			Critical: true, What: "Cluster " + m.Name + " is inactive, and serves no path.",
+			Remedy: "If it was wiped or restored, run `lockstep routes activate " + prose.ShellArg(m.Name, "CLUSTER") + "`. " +
+				"If it is new, run `lockstep routes add` with its address at an active cluster.",
 		})
 	case m.State() == routes.Leaving:
 		v.Findings = append(v.Findings, admin.Finding{
@@ -122,6 +127,17 @@ func (v *Routes) AddDifferences(all []federation.Difference) {
 	}
 }
 
+// AddConflicts adds the conflicts, and a leading finding for each.
+func (v *Routes) AddConflicts(all []string) {
+	v.Conflicts = all
+	for i, conflict := range all {
+		v.Findings = slices.Insert(v.Findings, i, admin.Finding{
+			Critical: true, What: "SPLIT BRAIN: " + conflict + ". A lock can have two holders.",
+			Remedy: `Stop the cluster that should not serve, and its lock holders. See "Two clusters claim a range" in docs/scaling.md.`,
+		})
+	}
+}
+
 // Critical reports whether some paths may be unavailable.
 func (v *Routes) Critical() bool { return critical(v.Findings) }
 
@@ -144,7 +160,9 @@ func WriteRoutes(w io.Writer, f Format, v Routes) error {
 	var p page
 	p.section("", ranges)
 	p.section(onlyIf(len(v.Routes) > 0, "\n"), clusters)
-	p.printf("\nFederation %s has %s.\n", v.Federation, counted(len(v.Clusters), "cluster"))
+	if v.Federation != "" {
+		p.printf("\nFederation %s has %s.\n", v.Federation, counted(len(v.Clusters), "cluster"))
+	}
 	for _, d := range v.Drains {
 		p.printf("%s is moving to %s, and new requests wait.\n", d.Range.String(), d.To)
 	}

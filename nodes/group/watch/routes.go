@@ -18,6 +18,9 @@ import (
 func (h *Hub) routesBefore(number uint64) *routes.Table {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
+	if h.routes.Removed() {
+		return h.routes // it does not replay its history
+	}
 	for n := max(number, h.first); n < h.rerouted; n++ {
 		if change := h.at(n).Routes; change != nil {
 			return change.Before
@@ -29,7 +32,7 @@ func (h *Hub) routesBefore(number uint64) *routes.Table {
 // served reports whether the cluster answers for the prefix. As with reads, each confirmed one does for "/" and a spread namespace.
 func (w *watch) served() bool {
 	if w.routes != nil && (w.prefix == lockpath.Root || w.routes.Routes.IsSpread(w.prefix)) {
-		return w.routes.Confirmed
+		return w.routes.Confirmed && !w.routes.Removed()
 	}
 	return w.routes.Serves(w.prefix)
 }
@@ -71,7 +74,7 @@ func (p *pump) moved(w *watch) {
 	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, Oldest: protoconv.Position(p.hub.Oldest())}
 	switch {
 	case !w.routes.Confirmed:
-		end.Detail = "the cluster is new, wiped or restored, and serves no path until an operator confirms it: run `lockstep routes sync`"
+		end.Detail = routes.InactiveDetail
 	case w.served(), w.routes.Awaits(w.routes.Routes.Find(w.prefix)):
 		end.Detail = "paths of the watch have moved between clusters: start over with a listing"
 	default:

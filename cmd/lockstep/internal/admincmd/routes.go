@@ -28,12 +28,12 @@ is a namespace such as /orders, some slots of a spread namespace, or / for all o
 need the address of one cluster, and find the others.
 
 The command also names ranges that are moving or have no owner, clusters that do not answer or
-are not confirmed, and differences in their permissions, passwords and rules.
+are inactive, and differences in their permissions, passwords and rules.
 
 Only operators can change routes. You can interrupt each of these commands, and repeat it.
 
-Exit codes: 0 success; 69 a cluster does not answer or is not confirmed, or a range has no owner;
-75 the change is rejected, or locks are in the way.`,
+Exit codes: 0 success; 69 a cluster does not answer or is inactive, or a range has no owner;
+70 two clusters claim a range; 75 the change is rejected, or locks are in the way.`,
 		Example: `  lockstep routes init shop
   lockstep routes add 10.0.1.1:7411
   lockstep routes move /orders --to b --dry-run
@@ -52,14 +52,15 @@ Exit codes: 0 success; 69 a cluster does not answer or is not confirmed, or a ra
 			return err
 		case table != nil:
 			return r.show(ctx, cli.Prefix(args))
-		case r.format != render.Table:
-			return render.WriteRoutes(out.Stdout, r.format, render.NewRoutes(new(federation.Status), "/", cli.Message))
+		}
+		if v := describeStandalone(ctx, r.operator); r.format != render.Table || v.Critical() {
+			return r.write(v)
 		}
 		out.Notef("cluster %s serves all paths alone; docs/scaling.md says when and how to divide them", r.client.Home().Name())
 		return nil
 	})
 	cmd.AddCommand(initRoutesCommand(conn, out), addClusterCommand(conn, out), spreadCommand(conn, out), moveCommand(conn, out),
-		balanceCommand(conn, out), syncCommand(conn, out), removeClusterCommand(conn, out))
+		balanceCommand(conn, out), syncCommand(conn, out), activateCommand(conn, out), removeClusterCommand(conn, out))
 	return cmd
 }
 
@@ -90,13 +91,31 @@ func runRoutes(conn *cli.Connector, out cli.Output, cmd *cobra.Command, run func
 // show prints the routes at and below a prefix.
 func (r *routesRun) show(ctx context.Context, prefix string) error {
 	v, err := describeRoutes(ctx, r.operator, prefix)
-	if err == nil {
-		err = render.WriteRoutes(r.out.Stdout, r.format, v)
+	if err != nil {
+		return err
 	}
-	if err == nil && v.Critical() {
+	return r.write(v)
+}
+
+// write prints routes, and returns the exit code for their findings.
+func (r *routesRun) write(v render.Routes) error {
+	switch err := render.WriteRoutes(r.out.Stdout, r.format, v); {
+	case err != nil:
+		return err
+	case len(v.Conflicts) > 0:
+		return cli.ExitError(cli.ExitSplitBrain)
+	case v.Critical():
 		return cli.ExitError(cli.ExitUnavailable)
 	}
-	return err
+	return nil
+}
+
+// describeStandalone describes a cluster without routes. It may be a federation member that has lost them.
+func describeStandalone(ctx context.Context, o *federation.Operator) render.Routes {
+	s := new(federation.Status)
+	v := render.NewRoutes(s, "/", cli.Message)
+	v.AddConflicts(o.Conflicts(ctx, s))
+	return v
 }
 
 func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) (render.Routes, error) {
@@ -108,6 +127,7 @@ func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) 
 		return render.Routes{}, err
 	}
 	v := render.NewRoutes(s, prefix, cli.Message)
+	v.AddConflicts(o.Conflicts(ctx, s))
 	differences, err := s.Differences(ctx)
 	v.AddDifferences(differences)
 	if err != nil && !errors.Is(err, client.ReasonForbidden) {

@@ -15,14 +15,6 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// errMaybeNotFirst is returned by init for a cluster whose federation may exist already.
-var errMaybeNotFirst error = &cli.Error{
-	Text: "this cluster was started with the option federation, and may be a further one, or one that has lost its data. " +
-		"After init, it would grant the same locks as the others. Nothing was changed",
-	Code: cli.ExitNotAcquired,
-	Hint: "if the federation has another cluster, even a stopped one, run `lockstep routes add ADDRESS` at that one; otherwise add --first",
-}
-
 func initRoutesCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init NAME",
@@ -31,22 +23,17 @@ func initRoutesCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 notice nothing. Afterwards, set the option "federation: NAME" on its nodes, and restart them one
 by one.
 
-Run this once, for one cluster. All others join with "lockstep routes add", and so does one that
-has lost its data. A cluster whose nodes have the option already cannot know whether it is the
-first, so it needs --first. If that is wrong, two clusters grant the same locks.`,
+It only works on a standalone cluster that is serving, so it is safe to repeat. Other clusters join
+with "lockstep routes add". A wiped or restored cluster needs "lockstep routes activate".`,
 		Example: `  lockstep routes init shop`,
 		Args: cobra.MatchAll(cli.ExactArgs("NAME"), func(cmd *cobra.Command, args []string) error {
 			return usageOf(cmd, validate.FederationName(args[0]))
 		}),
 	}
-	first := cmd.Flags().Bool("first", false, "confirm that no other cluster of this federation has ever served a path")
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
 		table, _, err := admin.New(r.client).Routes(ctx)
 		if err != nil {
 			return err
-		}
-		if table != nil && len(table.Routes) == 0 && !*first {
-			return errMaybeNotFirst
 		}
 		if err := r.operator.Init(ctx, args[0]); err != nil {
 			return err
@@ -67,12 +54,8 @@ func usageOf(cmd *cobra.Command, err error) error {
 	return nil
 }
 
-func addSyncFlags(cmd *cobra.Command, out cli.Output) *federation.SyncOptions {
-	opts := &federation.SyncOptions{Copied: func(d federation.Difference) {
-		out.Notef("copied from %s to %s: %s", d.From, d.Cluster, strings.Join(d.In, ", "))
-	}}
-	cmd.Flags().StringSliceVar(&opts.Clusters, "clusters", nil, "if all clusters were restored: the `names` of all, separated by commas")
-	return opts
+func (r *routesRun) noteCopied(d federation.Difference) {
+	r.out.Notef("copied from %s to %s: %s", d.From, d.Cluster, strings.Join(d.In, ", "))
 }
 
 func addClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -87,16 +70,14 @@ its nodes must differ from all others, and its certificates must come from the s
 gets the permissions, passwords and rules of the others, and owns nothing until you move ranges to
 it.
 
-A cluster with the name of a lost one gets the ranges of that one. It does not know who holds
-their locks, so first wait until all old holders have stopped.`,
+To replace a lost cluster, use "lockstep routes activate".`,
 		Example: `  lockstep routes add 10.0.1.1:7411`,
 		Args: cobra.MatchAll(cli.ExactArgs("ADDRESS"), func(cmd *cobra.Command, args []string) error {
 			return usageOf(cmd, validate.Address(args[0]))
 		}),
 	}
-	opts := addSyncFlags(cmd, out)
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
-		if _, err := r.operator.Add(ctx, args, *opts); err != nil {
+		if _, err := r.operator.Add(ctx, args, federation.SyncOptions{Copied: r.noteCopied}); err != nil {
 			return err
 		}
 		return r.show(ctx, "/")
@@ -107,29 +88,27 @@ their locks, so first wait until all old holders have stopped.`,
 func syncCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "sync",
-		SuggestFor: []string{"confirm", "repair"},
-		Short:      "Finish interrupted moves, and confirm restored clusters",
+		SuggestFor: []string{"repair"},
+		Short:      "Finish interrupted moves, and update node addresses",
 		Long: `Gives all clusters the same routes, and the current addresses of all nodes. Run it after a move
-was killed, after a restore or a recovery, and after the members of a cluster have changed. A
-restored cluster is confirmed only if all clusters answer.
+was killed, and after the members of a cluster have changed. It never activates a cluster. It
+deactivates a replaced cluster that has returned.
 
 With --from, all clusters first get the permissions, quotas, revoked certificates, passwords and
-rules of that one, and lose their own. To compare them first: lockstep acl --cluster NAME.
-
-If all clusters were restored, their backups may not know of one that was added later. Then list
-all with --clusters. If you leave one out, two clusters may grant the same locks.`,
+rules of that one, and lose their own. To compare them first: lockstep acl --cluster NAME.`,
 		Example: `  lockstep routes sync
   lockstep routes sync --from a`,
 		Args: cli.ExactArgs(),
 	}
-	opts := addSyncFlags(cmd, out)
+	var opts federation.SyncOptions
 	cmd.Flags().StringVar(&opts.From, "from", "", "copy the permissions, passwords and rules of this `cluster` to all others")
 	yes := cmd.Flags().Bool("yes", false, "with --from: copy even if that accepts revoked certificates again")
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, _ []string) error {
 		if err := r.checkSync(ctx, opts.From, *yes); err != nil {
 			return err
 		}
-		if err := r.operator.Sync(ctx, *opts); err != nil {
+		opts.Copied = r.noteCopied
+		if err := r.operator.Sync(ctx, opts); err != nil {
 			return err
 		}
 		return r.show(ctx, "/")
@@ -144,16 +123,6 @@ func (r *routesRun) checkSync(ctx context.Context, from string, yes bool) error 
 		return err
 	}
 	responding := slices.DeleteFunc(s.Clusters, func(m federation.Member) bool { return m.Err != nil })
-	for _, m := range responding {
-		if len(m.Table.Routes) == 0 && len(s.Routes.OwnedBy(m.Name)) > 0 {
-			return &cli.Error{
-				Text: "cluster " + m.Name + " has lost its data, and does not know who holds the locks of its ranges, so nothing was changed",
-				Code: cli.ExitNotAcquired,
-				Hint: "restore it; or wait until all its old holders have stopped, and then run: lockstep routes add " +
-					cli.OptionalArg(m.Addresses, 0),
-			}
-		}
-	}
 	source := slices.IndexFunc(responding, func(m federation.Member) bool { return m.Name == from })
 	if source < 0 || yes {
 		return nil

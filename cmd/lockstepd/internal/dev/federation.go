@@ -69,7 +69,7 @@ func prepare(first localcluster.Layout, cfg Config) (sites []site, err error) {
 // sites returns all clusters.
 func (c *cluster) sites() []site { return append([]site{{c.layout, c.plan}}, c.others...) }
 
-// federate adds the new clusters to the federation, and forms that if all are new. It leaves restored clusters to the user.
+// federate adds the new clusters to the federation, and forms that if all are new. It leaves wiped and restored ones to the user.
 func federate(ctx context.Context, sites []site) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -93,7 +93,7 @@ func federate(ctx context.Context, sites []site) error {
 	o := federation.New(clients[home])
 	defer o.Close()
 	if !hasRoutes(tables[home]) {
-		if err := o.Init(ctx, federationName); err != nil {
+		if err := o.Activate(ctx, sites[home].plan.Cluster, federation.ActivateOptions{First: true}); err != nil {
 			return err
 		}
 	}

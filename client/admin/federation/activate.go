@@ -1,0 +1,245 @@
+package federation
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/api/routes"
+	"lockstep/client/admin"
+	"lockstep/internal/prose"
+)
+
+// probeTimeout is how long an old node has to respond before an activation treats it as stopped.
+const probeTimeout = 10 * time.Second
+
+// ActivateOptions are the options of Activate. A false assertion can give a lock two holders.
+type ActivateOptions struct {
+	// Addresses has one node of each cluster that the home cluster's table does not lead to.
+	Addresses []string
+	// OldClusterStopped asserts that the old nodes and lock holders of every inactive cluster have
+	// stopped for good.
+	OldClusterStopped bool
+	// First asserts that no cluster of the federation has ever served.
+	First bool
+	// Clusters asserts that these are all the clusters. It is required if none is active, because a
+	// backup does not list those that were added later.
+	Clusters []string
+	// Copied, if not nil, is called for the settings that were copied.
+	Copied func(Difference)
+}
+
+// Activate lets one wiped, restored or recovered cluster serve its predecessor's ranges, with the
+// current ACL, passwords and rules. All clusters must respond. Evidence against an assertion
+// overrides it. For an active cluster, Activate only finishes an interrupted call and records addresses.
+func (o *Operator) Activate(ctx context.Context, name string, opts ActivateOptions) error {
+	o.reset()
+	defer o.reset()
+	if err := o.beginAt(ctx, opts.Addresses); err != nil {
+		return err
+	}
+	v := o.newSurvey(probeTimeout)
+	s, err := o.discover(ctx, v, opts.Clusters)
+	if err != nil {
+		return err
+	}
+	c, err := o.connect(name)
+	if err != nil {
+		return err
+	}
+	if _, listed := s.member(name); !listed {
+		return errRemoved(name)
+	}
+	if err := cmp.Or(s.failures(), v.checkUnique(c), o.checkConflicts(ctx, s, v)); err != nil {
+		return err
+	}
+	if !c.table.Confirmed {
+		if err := o.checkAssertions(c, v, opts); err != nil {
+			return err
+		}
+		if err := o.admit(ctx, c, opts); err != nil {
+			return err
+		}
+	}
+	return o.propagate(ctx, o.collectStatus(ctx), SyncOptions{Copied: opts.Copied})
+}
+
+// beginAt is like begin, but first connects to the clusters at some addresses.
+func (o *Operator) beginAt(ctx context.Context, addresses []string) error {
+	for _, address := range addresses {
+		c, err := o.dialAddresses(ctx, address)
+		if err != nil {
+			return err
+		}
+		earlier := o.clusters[c.name]
+		o.keep(c)
+		if earlier != nil && earlier.id() != c.id() {
+			return reject("the addresses lead to two clusters named %s: stop all nodes of one of the two for good", c.name)
+		}
+		o.learn(c)
+	}
+	return o.begin(ctx)
+}
+
+// discover reads all tables, and then probes all addresses in them. A configured cluster that no
+// table lists becomes a member if it has been one, or is among the names.
+func (o *Operator) discover(ctx context.Context, v *survey, names []string) (*Status, error) {
+	for {
+		s := o.collectStatus(ctx)
+		asked := o.known
+		v.extend(ctx, asked...)
+		for _, n := range v.nodes {
+			if n.federation != o.federation || n.table.Removed() || slices.Contains(o.known.Names(), n.name) {
+				continue
+			}
+			c, err := o.dial(n.name, []string{n.address})
+			if err != nil {
+				return nil, err
+			}
+			o.keep(c)
+			if err := c.fetch(ctx, o.federation); err != nil {
+				return nil, err
+			}
+			if len(c.table.Routes) > 0 || len(c.table.Clusters) > 1 || slices.Contains(names, c.name) {
+				o.learn(c)
+			}
+		}
+		if asked.Equal(o.known) {
+			return s, context.Cause(ctx) // canceled probes prove nothing
+		}
+	}
+}
+
+// members returns the connections to the clusters that are not removed. All must have responded.
+func (o *Operator) members() (all []*cluster) {
+	for _, name := range o.known.Names() {
+		all = append(all, o.clusters[name])
+	}
+	return all
+}
+
+// checkAssertions rejects an activation whose assertions are missing, or contradicted by evidence.
+func (o *Operator) checkAssertions(target *cluster, v *survey, opts ActivateOptions) error {
+	all, names := o.members(), o.known.Names()
+	if opts.First {
+		if len(o.known) > 1 || len(target.table.Routes) > 0 {
+			return reject("federation %s already exists, with the clusters %q: omit --first", o.federation, names)
+		}
+		return nil
+	}
+	anyActive := slices.ContainsFunc(all, (*cluster).isActive)
+	var inactive []string
+	for _, c := range all {
+		if c.isActive() {
+			continue
+		}
+		if anyActive && !c.isListedBy(all) {
+			return reject("cluster %s has never joined federation %s: use `lockstep routes add`", c.name, o.federation)
+		}
+		if err := v.checkUnique(c); err != nil {
+			return err
+		}
+		inactive = append(inactive, c.name)
+	}
+	switch {
+	case len(opts.Clusters) > 0 && !slices.Equal(names, slices.Sorted(slices.Values(opts.Clusters))):
+		return reject("found the clusters %q, but --clusters lists %q: list all clusters, and pass --address for each one that was not found",
+			names, opts.Clusters)
+	case len(opts.Clusters) == 0 && !anyActive:
+		return reject("no active cluster was found, and the inactive ones (%s) may not know all others: pass the --address of an active one. "+
+			"If all were lost, list all clusters with --clusters; if none has ever served, use --first", strings.Join(names, ", "))
+	case !opts.OldClusterStopped:
+		return reject("cannot verify that the old nodes and lock holders of %s have stopped: make sure that the nodes stay off, "+
+			"wait for the longest session or lease TTL, and add --old-cluster-stopped", strings.Join(inactive, " and "))
+	}
+	return nil
+}
+
+func (c *cluster) isListedBy(all []*cluster) bool {
+	return slices.ContainsFunc(all, func(other *cluster) bool {
+		_, listed := other.table.Clusters.Find(c.name)
+		return listed && other != c
+	})
+}
+
+// admit activates a cluster that has passed all checks. It is Confirm in tla/Move.tla.
+func (o *Operator) admit(ctx context.Context, c *cluster, opts ActivateOptions) error {
+	all, copying := o.members(), SyncOptions{Copied: opts.Copied}
+	if err := o.refreshSettings(ctx, c, all, copying); err != nil {
+		return err
+	}
+	if err := o.announce(ctx, all); err != nil {
+		return err
+	}
+	// Changes from before the announcement did not reach the cluster.
+	if err := o.refreshSettings(ctx, c, all, copying); err != nil {
+		return err
+	}
+	merged := merge(all)
+	merged.Cluster, merged.Confirmed = c.name, false
+	if !opts.First {
+		merged.Routes = reassignOrphans(merged)
+	}
+	return c.wrap(c.admin.ActivateCluster(ctx, merged, admin.Assertions{OldClusterStopped: opts.OldClusterStopped, First: opts.First}))
+}
+
+// announce publishes the epochs and addresses of the inactive clusters, raises all token counters
+// to theirs, and reads all tables again. It fails if a cluster list has changed since the checks.
+func (o *Operator) announce(ctx context.Context, all []*cluster) error {
+	update := admin.ClusterUpdate{Federation: o.federation}
+	var active, inactive []*cluster
+	for _, c := range all {
+		if err := o.noteIdentity(ctx, c); err != nil {
+			return err
+		}
+		if c.isActive() {
+			active = append(active, c)
+		} else {
+			inactive = append(inactive, c)
+			update.AboveToken = max(update.AboveToken, c.table.Counter)
+		}
+	}
+	update.Clusters = o.known
+	// Active clusters go first, so that the loser of two concurrent calls changes nothing.
+	for _, c := range slices.Concat(active, inactive) {
+		update.Expected = c.table.Clusters
+		if err := c.admin.SetClusters(ctx, update); err != nil {
+			return c.wrap(err)
+		}
+	}
+	for _, c := range all {
+		if err := c.fetch(ctx, o.federation); err != nil {
+			return err
+		}
+		if !c.table.Clusters.Equal(update.Clusters) {
+			return reject("a cluster was added, removed or replaced meanwhile: try again")
+		}
+	}
+	return nil
+}
+
+// reassignOrphans gives the first cluster the ranges whose owner no surviving table records. That
+// happens only if all clusters were wiped, or restored from before a removal.
+func reassignOrphans(merged *routes.Table) routes.Routes {
+	names, all := merged.Clusters.Names(), slices.Clone(merged.Routes)
+	if len(all) == 0 {
+		return routes.AllTo(names[0])
+	}
+	for i, r := range all {
+		if !slices.Contains(names, r.Cluster) {
+			all[i] = routes.Route{Range: r.Range, Cluster: names[0], Number: r.Number + 1}
+		}
+	}
+	return all
+}
+
+func errInactive(name string) error {
+	return reject("cluster %s is inactive: run `lockstep routes activate %s`, or repeat `lockstep routes add` if that was interrupted",
+		name, prose.ShellArg(name, "CLUSTER"))
+}
+
+func errRemoved(name string) error {
+	return reject("cluster %s is removed, which is final: to reuse it, wipe its nodes and run `lockstep routes add` at another cluster", name)
+}

@@ -1,0 +1,163 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lockstep/api/routes"
+	"lockstep/client/admin"
+	"lockstep/client/internal/backend"
+)
+
+// Conflicts describes each way in which two clusters may be granting the same locks. It probes all
+// current and former addresses, and the clusters in the client's configuration. s is a recent
+// Status, or an empty one if the home cluster is standalone.
+func (o *Operator) Conflicts(ctx context.Context, s *Status) []string {
+	if s.Federation == "" && len(backend.Of(o.home).Configured()) == 1 {
+		return nil
+	}
+	v := o.newSurvey(statusTimeout)
+	v.extend(ctx, o.known...)
+	return o.conflicts(ctx, s, v)
+}
+
+func (o *Operator) conflicts(ctx context.Context, s *Status, v *survey) []string {
+	var all []string
+	if s.Federation == "" {
+		for _, n := range v.nodes {
+			if n.isActive() && n.name != o.home.Name() && slices.Contains(n.table.Clusters.Names(), o.home.Name()) {
+				return []string{describeStandalone(o.home.Name(), n.federation)}
+			}
+		}
+		return nil
+	}
+	var outsiders []*routes.Table
+	for _, n := range v.otherIncarnations(s) {
+		entry, known := o.known.Find(n.name)
+		m, listed := s.member(n.name)
+		switch {
+		case n.standalone && listed:
+			all = append(all, describeStandalone(n.name+" at "+n.address, s.Federation))
+		case !n.isActive() || n.federation != s.Federation:
+		case !known:
+			outsiders = append(outsiders, n.table)
+		case listed && m.isActive():
+			all = append(all, fmt.Sprintf("two clusters named %s are active, one of them at %s", n.name, n.address))
+		case n.table.Self().Epoch < entry.Epoch:
+			all = append(all, fmt.Sprintf("cluster %s was replaced, but the old one is still active at %s", n.name, n.address))
+		}
+	}
+	if suspected := s.doubleClaims(outsiders); len(suspected) > 0 {
+		// A range may have moved between the reads of two tables. It then has a new number.
+		for _, claim := range o.collectStatus(ctx).doubleClaims(outsiders) {
+			if slices.Contains(suspected, claim) {
+				all = append(all, fmt.Sprintf("clusters %s and %s both serve %v", claim.first.Cluster, claim.second.Cluster, claim.second.Range))
+			}
+		}
+	}
+	return all
+}
+
+func describeStandalone(cluster, federation string) string {
+	return fmt.Sprintf("cluster %s serves all paths, because it has lost its routes and lacks the option federation: %s", cluster, federation)
+}
+
+// checkConflicts returns the conflicts as an error.
+func (o *Operator) checkConflicts(ctx context.Context, s *Status, v *survey) (err error) {
+	for _, conflict := range o.conflicts(ctx, s, v) {
+		err = errors.Join(err, reject("%s: see `lockstep routes`", conflict))
+	}
+	return err
+}
+
+// otherIncarnations returns one node of each serving cluster whose table is not in s.
+func (v *survey) otherIncarnations(s *Status) (others []sighting) {
+	seen := map[string]bool{}
+	for _, m := range s.Clusters {
+		if m.Err == nil {
+			seen[backend.Of(m.Client).ClusterID()] = true
+		}
+	}
+	for _, n := range v.nodes {
+		if !seen[n.clusterID] && (n.standalone || n.isActive()) {
+			seen[n.clusterID] = true
+			others = append(others, n)
+		}
+	}
+	return others
+}
+
+// doubleClaim is a pair of overlapping routes that their clusters both serve.
+type doubleClaim struct{ first, second routes.Route }
+
+func (s *Status) doubleClaims(outsiders []*routes.Table) (all []doubleClaim) {
+	tables := slices.Clone(outsiders)
+	for _, m := range s.Clusters {
+		if m.isActive() {
+			tables = append(tables, m.Table)
+		}
+	}
+	for i, a := range tables {
+		for _, b := range tables[i+1:] {
+			all = append(all, overlaps(a, b)...)
+		}
+	}
+	return all
+}
+
+func overlaps(a, b *routes.Table) (all []doubleClaim) {
+	for _, prefix := range slices.Concat(a.Routes, b.Routes).Prefixes() {
+		if mayHide(a, prefix) || mayHide(b, prefix) {
+			continue
+		}
+		for _, first := range a.Routes.In(routes.Range{Prefix: prefix}) {
+			for _, second := range b.Routes.In(first.Range) {
+				if a.Owns(first) && b.Owns(second) {
+					all = append(all, doubleClaim{first, second})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// mayHide reports whether a namespace's routes may have been filtered out. Only operators see all
+// routes, and the counter.
+func mayHide(t *routes.Table, namespace string) bool {
+	return t.Counter == 0 && t.Routes.Find(namespace).Prefix != namespace
+}
+
+// deactivatePredecessors notifies replaced clusters that have returned of their successors, which
+// stops them from granting. It returns an error for each, because their holders may still be working.
+func (o *Operator) deactivatePredecessors(ctx context.Context, s *Status, v *survey) (failed error) {
+	for _, n := range v.otherIncarnations(s) {
+		// A cluster that was wrongly activated as the first one has a later epoch, but replaces nothing.
+		replaced := slices.ContainsFunc(s.Clusters, func(m Member) bool {
+			if !m.isActive() || !n.isActive() {
+				return false
+			}
+			entry, _ := m.Table.Clusters.Find(n.name)
+			return entry.Epoch > n.table.Self().Epoch && slices.Contains(entry.AllAddresses(), n.address)
+		})
+		if replaced {
+			failed = errors.Join(failed, o.deactivate(ctx, n))
+		}
+	}
+	return failed
+}
+
+func (o *Operator) deactivate(ctx context.Context, n sighting) error {
+	c, err := o.dialAddresses(ctx, n.address)
+	if err != nil {
+		return err
+	}
+	defer c.disconnect()
+	successor, _ := o.known.Find(n.name)
+	if err := c.admin.SetClusters(ctx, admin.ClusterUpdate{Federation: o.federation, Clusters: routes.Clusters{successor}}); err != nil {
+		return c.wrap(err)
+	}
+	return reject("the replaced cluster %s at %s was still granting locks, and is now inactive: stop its nodes and its lock holders",
+		n.name, n.address)
+}

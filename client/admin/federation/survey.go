@@ -1,0 +1,91 @@
+package federation
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/api/routes"
+	"lockstep/client"
+	"lockstep/client/internal/backend"
+)
+
+// endpoint is an address at which a cluster with this name may run.
+type endpoint struct{ name, address string }
+
+// sighting is one node's response to a probe.
+type sighting struct {
+	endpoint
+	clusterID, federation string
+	// table may be stale. It is nil if the node has none, or could not read it.
+	table *routes.Table
+	// standalone is set if the node's cluster serves all paths without a table.
+	standalone bool
+}
+
+func (n sighting) isActive() bool { return n.table != nil && n.table.Confirmed && !n.table.Removed() }
+
+// survey probes each address separately. A connection uses whichever node responds first, so it
+// cannot find a second cluster with the same name.
+type survey struct {
+	home    *client.Cluster
+	timeout time.Duration
+	probed  map[endpoint]bool
+	nodes   []sighting
+}
+
+func (o *Operator) newSurvey(timeout time.Duration) *survey {
+	return &survey{home: o.home, timeout: timeout, probed: map[endpoint]bool{}}
+}
+
+// extend probes the addresses of these clusters and of the configured ones, unless it already has.
+func (v *survey) extend(ctx context.Context, clusters ...routes.Cluster) {
+	var pending []endpoint
+	add := func(name string, addresses []string) {
+		for _, address := range addresses {
+			if at := (endpoint{name, address}); !v.probed[at] {
+				v.probed[at] = true
+				pending = append(pending, at)
+			}
+		}
+	}
+	for _, c := range clusters {
+		if c.State() != routes.Removed {
+			add(c.Name, c.AllAddresses())
+		}
+	}
+	for _, c := range backend.Of(v.home).Configured() {
+		add(c.Name, c.Endpoints)
+	}
+	found := make([]sighting, len(pending))
+	var probing sync.WaitGroup
+	for i, at := range pending {
+		probing.Go(func() { found[i] = v.probe(ctx, at) })
+	}
+	probing.Wait()
+	// Without a cluster ID, the node is unreachable or has an empty disk.
+	v.nodes = append(v.nodes, slices.DeleteFunc(found, func(n sighting) bool { return n.clusterID == "" })...)
+}
+
+func (v *survey) probe(ctx context.Context, at endpoint) sighting {
+	ctx, cancel := clockwork.WithTimeout(ctx, backend.Of(v.home).Clock(), v.timeout)
+	defer cancel()
+	welcome, table, err := backend.Of(v.home).Probe(ctx, at.name, at.address)
+	n := sighting{endpoint: at, clusterID: welcome.GetClusterId(), federation: welcome.GetFederation(), table: table}
+	// A node without a leader may not have applied its table yet.
+	n.standalone = err == nil && table == nil && n.federation == "" && welcome.GetLeader() != nil
+	return n
+}
+
+// checkUnique rejects a cluster while any node of another one with its name is running.
+func (v *survey) checkUnique(c *cluster) error {
+	for _, n := range v.nodes {
+		if n.name == c.name && n.clusterID != c.id() && !n.table.Removed() {
+			return reject("another cluster named %s is running at %s: stop all nodes of one of the two for good", c.name, n.address)
+		}
+	}
+	return nil
+}

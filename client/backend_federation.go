@@ -1,0 +1,58 @@
+package client
+
+import (
+	"context"
+	"errors"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
+)
+
+// Dial connects to a cluster of the federation, independently of the client's routing. The caller
+// must call disconnect before it closes the client.
+func (b internalAPI) Dial(name string, addresses []string) (c *Cluster, disconnect func(), err error) {
+	c, err = b.cluster.newSibling(name, addresses)
+	if err != nil {
+		return nil, nil, err
+	}
+	if name == b.cluster.Name() && b.cluster.connected() { // a predecessor may respond at the listed addresses
+		hello := b.cluster.hello()
+		c.clusterID, c.epoch = hello.GetClusterId(), hello.GetEpoch()
+		c.serves = true
+	}
+	c.start()
+	return c, c.close, nil
+}
+
+// ClusterID returns the ID that distinguishes the connected cluster from others with its name.
+func (b internalAPI) ClusterID() string { return b.cluster.hello().GetClusterId() }
+
+// Configured returns the home cluster and the other configured clusters that share its CA.
+func (b internalAPI) Configured() []ConfiguredCluster {
+	return append([]ConfiguredCluster{{Name: b.cluster.Name(), Endpoints: b.cluster.known()}}, b.cluster.configured()...)
+}
+
+// Probe contacts one node of the named cluster, whatever its ID and epoch, and needs no quorum. It
+// returns the node's Welcome even if reading the table fails. The table may be stale or nil.
+func (b internalAPI) Probe(ctx context.Context, name, address string) (*lockstepv1.Welcome, *routes.Table, error) {
+	c, err := b.cluster.newSibling(name, []string{address})
+	if err != nil {
+		return nil, nil, err
+	}
+	defer c.close()
+	n, err := c.links[0].openWithRetry(ctx, address, true /* ignoreEpoch */)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer n.close(errors.New("probe finished"))
+	m := &lockstepv1.GetRoutes{Consistency: readOptions{stale: new(AnyAge)}.consistency()}
+	f, err := n.exchange(ctx, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: m}})
+	if err != nil {
+		return n.welcome, nil, err
+	}
+	if f.GetRoutes() == nil {
+		return n.welcome, nil, unexpected("get routes", "", f)
+	}
+	table, err := c.parseTable(f.GetRoutes().GetTable())
+	return n.welcome, table, err
+}
