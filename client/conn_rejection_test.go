@@ -56,7 +56,7 @@ func TestNothingWaitsWithARevokedCertificate(t *testing.T) {
 		}
 		<-c.Clocks().Mono.After(time.Second)
 		require.Empty(t, ended)
-		revoked := admin.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Hour)}
+		revoked := admin.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Second)}
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Revoked: []admin.RevokedCertificate{revoked}}, 0, false))
 		c.Crash(c.Followers()[0])
 		<-c.Clocks().Mono.After(15 * time.Second)
@@ -80,7 +80,7 @@ func TestHolderLearnsThatItsCertificateIsRevoked(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, session.Rejection())
 
-		revoked := admin.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Hour)}
+		revoked := admin.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Second)}
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Revoked: []admin.RevokedCertificate{revoked}}, 0, false))
 
 		<-grant.Context().Done()

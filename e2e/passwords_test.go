@@ -49,12 +49,19 @@ func TestOperatorManagesPasswords(t *testing.T) {
 	run(0, "backup save "+rules+".backup")
 	assert.Contains(t, harness.MustLockstepd(t, "backup", "inspect", rules+".backup"), "3 passwords")
 
-	assert.Contains(t, run(0, "acl revoke ci --before 2200-01-01T00:00:00Z"), "also revokes the password "+id)
-	assert.Contains(t, run(0, "passwords list ci -o json"), `"state": "revoked"`)
-	assert.Contains(t, run(0, "acl load --yes "+rules), "also accepts the password "+id)
-	assert.Regexp(t, id+` +ci +revoked`, run(0, "passwords revoke "+text))
+	require.NoError(t, os.WriteFile(rules+".password", []byte(text), 0o600))
+	upgrade := func() string { // as in the Helm chart
+		run(0, "acl load --yes "+rules)
+		return run(0, "passwords issue ci --file "+rules+".password")
+	}
+	assert.Contains(t, upgrade(), "2200-01-31T00:00:00Z")
+	assert.Contains(t, run(64, "acl revoke ci --yes --before 2200-01-01T00:00:00Z"), "in the future")
+	assert.Contains(t, run(0, "acl revoke ci"), "also revokes the password "+id)
+	assert.Contains(t, upgrade(), "permanently revoked")
 	assert.JSONEq(t, `{"passwords": []}`, run(0, "passwords list ci -o json"))
-	assert.Contains(t, run(64, "passwords revoke "+id), "no password has the ID")
+	run(0, "passwords issue ci")
+	assert.Contains(t, run(0, "passwords revoke "+text), "revoked: password "+id)
+	assert.Contains(t, run(64, "passwords revoke 0123456789ab"), "no known credential matches")
 
 	var history string
 	harness.Eventually(t, "the audit log has the revocation", func() bool {

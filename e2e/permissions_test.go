@@ -16,8 +16,7 @@ import (
 	"lockstep/transport/certs/pki"
 )
 
-// An operator loads a file of rules that is older than a revocation. The stolen key must not work again unless
-// the operator confirms it.
+// An operator loads a file of rules that is older than a revocation. The stolen key must not work again.
 func TestOldRulesDoNotReadmitAStolenKey(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{})
@@ -31,14 +30,16 @@ func TestOldRulesDoNotReadmitAStolenKey(t *testing.T) {
 	require.NoError(t, os.WriteFile(file,
 		[]byte("rules:\n- {principal: operator, path: /, permissions: admin}\n- {principal: ann, path: /ann, permissions: admin}\n"), 0o600))
 	run(0, "load", file)
-	assert.Contains(t, run(0, "revoke", "ann"), "+ certificates of ann issued before ")
+	assert.Contains(t, run(0, "revoke", "ann"), "+ revoked: certificates and passwords of ann issued before ")
+	run(0, "load", file, "--yes")
+	assert.Contains(t, run(0), "REVOKED")
 
-	assert.Contains(t, run(0, "load", file, "--dry-run"), "- certificates of ann issued before ")
-	assert.Contains(t, run(75, "load", file), "certificates of ann issued before ")
-	run(0, "load", file, "--yes", "--keep-revocations")
-	assert.Contains(t, run(0), "REVOKED", "nothing has been changed")
-	assert.Contains(t, run(0, "load", file, "--yes"), "- certificates of ann issued before ")
-	assert.NotContains(t, run(0), "REVOKED")
+	assert.Contains(t, run(64, "revoke", "anne", "--yes"), "no known credential matches")
+	assert.Contains(t, run(64, "revoke", "*", "--yes"), "the credential that you are using")
+	assert.Contains(t, run(0, "revoke", "operator", "--dry-run"), "would close ")
+	c.Nodes[2].Kill(t)
+	c.WaitLeader(t)
+	assert.Contains(t, run(69, "revoke", "ann"), "n3 did not confirm")
 }
 
 // Without the permission to read, a listing is rejected. An empty one would say that there is nothing.

@@ -178,13 +178,14 @@ func acceptsPassword(t *testing.T, c *harness.Cluster, password string) bool {
 
 func settingsReachAllClusters(t *testing.T, a, b *harness.Cluster) {
 	for _, line := range []string{
-		"acl allow operator / admin", "acl allow ann /far", "acl quota ann --locks 7", "acl revoke thief", "policy /far --queue priority",
+		"acl allow operator / admin", "acl allow ann /far", "acl quota ann --locks 7", "acl allow thief /far", "acl revoke thief",
+		"policy /far --queue priority",
 	} {
 		exitsWith(t, a, 0, line)
 	}
 	exitsWith(t, a, 0, "acl revoke node/b1", "b1 uses the certificate")
 	exitsWith(t, a, 64, "acl remove nobody", "no such rule")
-	exitsWith(t, b, 0, "acl", "ann", "thief")
+	exitsWith(t, b, 0, "acl", "ann", "(?s)REVOKED.*thief")
 	file := filepath.Join(t.TempDir(), "permissions.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(a.Must(t, "acl", "-o", "yaml")), 0o600))
 	a.Must(t, "acl", "allow", "bob", "/far")
@@ -213,10 +214,9 @@ func silentClusterIsNamed(t *testing.T, a, b *harness.Cluster) {
 	exitsWith(t, a, 69, "acl revoke burglar --timeout 1s", "made in a, but NOT IN b")
 	b.Nodes[0].Start(t)
 	b.WaitLeader(t)
-	exitsWith(t, a, 0, "status", "different revoked certificates")
+	exitsWith(t, a, 0, "status", "different revocations")
 	exitsWith(t, a, 75, "routes move /near --to b", "sync --from CLUSTER")
-	exitsWith(t, a, 75, "routes sync --from b", "burglar.* would be accepted again")
-	exitsWith(t, a, 0, "routes sync --from a", "copied from a to b")
+	exitsWith(t, a, 0, "routes sync --from b", "copied from a to b")
 }
 
 func wipedClusterNeedsCare(t *testing.T, a, b *harness.Cluster) {

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"slices"
 
 	"lockstep/engine/authz"
 	"lockstep/engine/mode"
@@ -14,8 +13,8 @@ import (
 //lockstep:command 21
 type SetACL struct {
 	Request
-	// List.Passwords holds changes, and not the full set. A password that it does not name stays as it is, so a client that knows
-	// nothing of passwords neither drops one nor brings one back.
+	// List.Revoked and List.Passwords hold changes, not the full sets, so an outdated list cannot
+	// revive a credential. See authz.List.After.
 	List authz.List
 	// Version is the version of the list that the caller has changed.
 	Version uint64
@@ -73,7 +72,7 @@ func checkPrincipal(name string) string { return checkText("principal", name, Ma
 func (e *Engine) setACL(s *session, c *SetACL) Result {
 	old, version := e.ACL()
 	of := c.List.Of(s.client.Principal)
-	passwords, wrong := old.PasswordsAfter(c.List.Passwords)
+	list, wrong := old.After(&c.List)
 	switch {
 	case c.Version != version:
 		return e.reject(ReasonVersion)
@@ -83,17 +82,11 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 		return e.lockout("nobody would have the admin permission at / to change permissions: first give it to an operator")
 	case !c.AllowLockout && len(c.List.Rules) == 0 && len(old.Rules) > 0:
 		return e.lockout("without any rule, everybody may do everything: confirm that you want this")
-	case !c.AllowLockout && slices.ContainsFunc(c.List.Revoked, func(r authz.Revoked) bool {
-		return r.Principal == s.client.Principal && r.Serial == "" && !slices.Contains(old.Revoked, r)
-	}):
-		return e.lockout(fmt.Sprintf("%q, who makes this change, would revoke its own certificate: "+
-			"get a new one first, or confirm that you want this", s.client.Principal))
 	case !c.AllowLockout && !of.Operator():
 		return e.lockout(fmt.Sprintf("%q, who makes this change, would lose the admin permission at /: keep it, or confirm that you want this",
 			s.client.Principal))
 	}
-	next := &acl{List: c.List, version: version + 1}
-	next.Passwords = passwords
+	next := &acl{List: list, version: version + 1}
 	if len(c.List.Rules) > 0 {
 		next.review.from(1)
 	}

@@ -130,7 +130,6 @@ func (v *CapacityView) measureACL(r capacity.Report) {
 	}
 	observe(capacity.ACLRules, len(v.acl.Rules))
 	observe(capacity.ACLQuotas, len(v.acl.Quotas))
-	observe(capacity.ACLRevocations, len(v.acl.Revoked))
 	observe(capacity.Passwords, len(v.acl.Passwords))
 }
 

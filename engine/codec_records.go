@@ -11,7 +11,7 @@ const (
 	minPermissionsBytes = 3
 	minQuotaBytes       = 10
 	minPasswordBytes    = 39
-	minRevokedBytes     = 3
+	minRevokedBytes     = 4
 	minDeadlockBytes    = 5
 	minLinkBytes        = 5
 	minReplyBytes       = 5
@@ -109,7 +109,7 @@ func (x codec) accessList(l *authz.List) codec {
 	x = elements(x, &l.Revoked, minRevokedBytes)
 	for i := range l.Revoked {
 		r := &l.Revoked[i]
-		x = x.string(&r.Principal).string(&r.Serial).int(&r.Before)
+		x = x.string(&r.Principal).string(&r.Serial).int(&r.Before).string(&r.Password)
 	}
 	return x
 }

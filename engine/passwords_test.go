@@ -27,20 +27,21 @@ func TestPasswordsChangeOnlyWhenTheyAreNamed(t *testing.T) {
 		require.Equal(t, first, e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: batch}).Results[0])
 		return first
 	}
-	a := authz.Password{ID: "aaaaaaaaaaaa", Hash: [32]byte{1}, Principal: "t", Note: "n", Issued: 5, Expires: 9, Networks: []string{"::/0"}}
-	b := authz.Password{ID: "bbbbbbbbbbbb", Hash: [32]byte{2}, Principal: "t"}
+	a := authz.Password{ID: "aaaaaaaaaaaa", Hash: [32]byte{1}, Principal: "u", Note: "n", Issued: 5, Expires: 9, Networks: []string{"::/0"}}
+	b := authz.Password{ID: "bbbbbbbbbbbb", Hash: [32]byte{2}, Principal: "u"}
 	change(b)
 	change(a)
 	require.IsType(t, new(Done), change())
 	require.Equal(t, []authz.Password{a, b}, e.acl.Passwords)
-	own, _ := e.View().For("t").ACL()
+	own, _ := e.View().For("u").ACL()
 	require.Empty(t, own.Passwords)
-	require.Contains(t, change(b).(*Rejected).Detail, "already")
+	require.Contains(t, change(authz.Password{ID: b.ID, Hash: a.Hash, Principal: "u"}).(*Rejected).Detail, "already")
 
 	earlier, limited := e.acl.Passwords, a
 	limited.Expires, limited.Networks = 7, nil
 	change(authz.Password{ID: a.ID, Expires: 7}, authz.Password{ID: b.ID, Revoke: true})
 	require.Contains(t, change(authz.Password{ID: b.ID}).(*Rejected).Detail, "there is no password")
+	require.Contains(t, change(b).(*Rejected).Detail, "permanently revoked")
 	require.Equal(t, []authz.Password{limited}, e.acl.Passwords)
 	require.Equal(t, []authz.Password{a, b}, earlier, "others may still read the earlier list")
 }

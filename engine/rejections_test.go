@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/engine/authz"
 	"lockstep/engine/queue"
 )
 
@@ -124,9 +123,6 @@ var rejections = []struct {
 	{"permissions that leave nobody to change them", "acl a a:/x:admin sure", nil, ReasonLockout},
 	{"to lose its own permission to change permissions, by mistake", "acl a b:/:admin", nil, ReasonLockout},
 	{"to turn permissions off, by mistake", "acl a a:/:admin; acl a", nil, ReasonLockout},
-	{"to revoke its own certificate, by mistake", "", func(r Request) Command {
-		return &SetACL{Request: r, List: authz.List{Revoked: []authz.Revoked{{Principal: "a", Before: 1}}}}
-	}, ReasonLockout},
 	{"to change permissions that somebody else has changed meanwhile", "acl a a:/:admin; acl a a:/:admin version=0", nil, ReasonVersion},
 	{"two rules for one principal at one path", "acl a a:/:admin a:/:read", nil, ReasonInvalid},
 	{"more sessions than the quota of its principal", "acl a *:quota:sessions-1; open d principal=a", nil, ReasonQuota},

@@ -32,7 +32,13 @@ func TestCertificateOfANodeIsRevoked(t *testing.T) {
 		rejected := revoke(c.Clocks().Wall(), false).GetRejection()
 		require.Equal(t, lockstepv1.Reason_REASON_LOCKOUT, rejected.GetReason(), "%v", rejected)
 		require.Contains(t, rejected.GetDetail(), node+" uses a certificate that this revokes")
-		require.Contains(t, revoke(c.Clocks().Wall().Add(time.Hour), false).GetRejection().GetDetail(), "could not return before")
+		require.Contains(t, revoke(c.Clocks().Wall().Add(time.Hour), true).GetRejection().GetDetail(), "in the future")
+		for pattern, want := range map[string]string{"node/*": "would lose its quorum", "*": "the credential that you are using"} {
+			f := aclFrame(g, version)
+			f.GetSetAcl().AllowLockout = true
+			f.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Principal: pattern, Before: c.Clocks().Wall().Unix()}}
+			require.Contains(t, g.ops.Must(f).GetRejection().GetDetail(), want)
+		}
 
 		thief := steal(t, c, node)
 		c.Certify(node, "second")

@@ -2,6 +2,7 @@ package nodes_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/engine/authz"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/serve"
@@ -93,7 +95,7 @@ func TestCallersEndWithTheirPassword(t *testing.T) {
 		ends("may not be used from", &lockstepv1.Password{Networks: []string{"10.0.1.0/24"}})
 		require.NotNil(t, changePassword(ops, nil, &lockstepv1.RevokedCertificate{Principal: "ann", Before: 1000},
 			&lockstepv1.RevokedCertificate{Principal: "ann", Serial: "ab"}).GetDone(), "these are about other credentials")
-		ends("with the certificates", &lockstepv1.Password{}, &lockstepv1.RevokedCertificate{Principal: "ann", Before: 1001})
+		ends("revoked", &lockstepv1.Password{}, &lockstepv1.RevokedCertificate{Principal: "ann", Before: 1001})
 	})
 }
 
@@ -175,4 +177,29 @@ func BenchmarkAuthenticate(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+}
+
+func TestNodesReportCredentialsAndConfirmRevocations(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		ops, followers := newGuest(t, c, "ops", c.Leader()), c.Followers()
+		text, id := issueToAnn(t, ops)
+		logIn(t, c.Node(followers[0]), text)
+		request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{
+			GetAcl: &lockstepv1.GetACL{Find: &lockstepv1.RevokedCertificate{Principal: "A*"}},
+		}}
+		report := func(node string) *lockstepv1.NodeCredentials {
+			all := ops.ops.Must(request).GetAcl().GetNodes()
+			return all[slices.IndexFunc(all, func(n *lockstepv1.NodeCredentials) bool { return n.GetNode() == node })]
+		}
+		assert.EqualValues(t, 1, report(followers[0]).GetCredentials()[0].GetConnections())
+
+		c.Crash(followers[1])
+		revocation := aclFrame(ops, 1, allow("bob", "/", authz.Read), allow("ops", "/", authz.Admin))
+		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Password: id}}
+		require.NotNil(t, ops.ops.Must(revocation).GetDone())
+		c.Await("the follower confirms", func() bool { return report(followers[0]).GetAclVersion() == 2 })
+		assert.Zero(t, report(followers[0]).GetCredentials()[0].GetConnections())
+		assert.False(t, report(followers[1]).GetResponded())
+		assert.Empty(t, newGuest(t, c, "bob", c.Leader()).ops.Must(request).GetAcl().GetNodes())
+	})
 }

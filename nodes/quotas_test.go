@@ -280,7 +280,7 @@ func TestRevokedCertificatesAreCutOffEverywhere(t *testing.T) {
 			nodestest.NewCaller(t, conns[len(conns)-1]).Must(listLocks(nil, "/", "", 0))
 		}
 		f := ops.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
-			Header: ops.header(), Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "thief", Before: 1 << 40}}},
+			Header: ops.header(), Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "thief", Before: 1}}},
 		}}})
 		require.NotNil(t, f.GetDone(), "%v", f)
 		began := c.Clocks().Mono.Now()

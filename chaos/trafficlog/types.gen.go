@@ -722,6 +722,7 @@ func revokedCertificateOf(m *lockstepv1.RevokedCertificate) history.RevokedCerti
 		Principal: m.GetPrincipal(),
 		Serial:    m.GetSerial(),
 		Before:    m.GetBefore(),
+		Password:  m.GetPassword(),
 	}
 }
 

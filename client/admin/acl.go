@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
@@ -104,16 +103,6 @@ type Quota struct {
 	Runs     uint32 `json:"runs,omitempty"`
 }
 
-// RevokedCertificate revokes one certificate by its serial number, or all certificates of a principal
-// that were issued before a time.
-type RevokedCertificate struct {
-	Principal string `json:"principal,omitempty"`
-	// Serial has hexadecimal digits.
-	Serial string `json:"serial,omitempty"`
-	// Before is rounded down to seconds.
-	Before time.Time `json:"before,omitzero"`
-}
-
 // Access is an access control list together with the caller's identity.
 type Access struct {
 	ACL
@@ -144,7 +133,8 @@ func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access
 	return result, nil
 }
 
-// SetACL replaces the access control list. version is the version of the list that the caller has read. Holders keep
+// SetACL replaces the rules and quotas, and adds the revocations as [Client.RevokeCredentials] does.
+// version is the version of the list that the caller has read. Holders keep
 // their locks, and passwords stay as they are. Waiting requests end with [client.ErrNotPermitted] if their principal
 // loses the permission to the lock.
 //
@@ -152,8 +142,8 @@ func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access
 //   - [client.ErrInvalid]: the list is invalid, or somebody else has changed it since version
 //     ([client.ReasonValueChanged]).
 //   - [client.ErrInvalid] with [client.ReasonLockout]: nobody could change permissions afterwards. Unless allowLockout is set,
-//     SetACL also rejects a list that has no rules, takes the caller's permissions as an operator, or revokes the caller's
-//     certificates.
+//     SetACL also rejects a list that has no rules, takes the caller's permissions as an operator, or revokes a member's
+//     certificate.
 //   - [client.ErrNotPermitted]: the caller is not an operator.
 //   - [client.ErrUnavailable]: no leader answered in time.
 //   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the change may have taken effect.
@@ -182,7 +172,7 @@ func (a *Client) checkStrings(op string, l *ACL) (err error) {
 		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the namespace", q.Principal+q.Namespace))
 	}
 	for _, r := range l.Revoked {
-		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the serial number", r.Principal+r.Serial))
+		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the serial number", r.Principal+r.Serial+r.Password))
 	}
 	return err
 }

@@ -24,8 +24,10 @@ import (
 //lockstep:copy aclOf(*lockstepv1.ACL) ACL
 //lockstep:copy usageOf(*lockstepv1.Usage) Usage Requests=RequestsPerSecond
 //lockstep:copy revokedOf(*lockstepv1.RevokedCertificate) RevokedCertificate Before=wallTime(Before)
-//lockstep:copy wireACL(*ACL) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=- Passwords=-
+//lockstep:copy wireACL(*ACL) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=- Passwords=- Nodes=-
 //lockstep:copy passwordOf(*lockstepv1.Password) Password Issued=wallTime(Issued) PasswordLimits=-
+//lockstep:copy nodeCredentials(*lockstepv1.NodeCredentials) NodeCredentials ACLVersion=AclVersion Now=timeOfDay(NowNs)
+//lockstep:copy credential(*lockstepv1.Credential) Credential Issued=wallTime(Issued)
 //lockstep:copy wireRevoked(*RevokedCertificate) *lockstepv1.RevokedCertificate Before=unixTime(Before)
 
 func position(p *lockstepv1.Position) client.Position {

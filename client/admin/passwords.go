@@ -18,7 +18,7 @@ type Password struct {
 	ID        string    `json:"id"`
 	Principal string    `json:"principal"`
 	Note      string    `json:"note,omitempty"`
-	Issued    time.Time `json:"issued"`
+	Issued    time.Time `json:"issued,omitzero"`
 	PasswordLimits
 }
 
@@ -52,9 +52,9 @@ func (a *Client) IssuePassword(ctx context.Context, principal, note string, limi
 }
 
 // ImportPassword is like IssuePassword for a password that the caller has generated: "lockstep_", 12 random hexadecimal digits, "_"
-// and 32 more. It may be repeated: if the principal has this password already, only the limits change. It returns the same
-// errors as IssuePassword.
-func (a *Client) ImportPassword(ctx context.Context, text, principal, note string, limits PasswordLimits) (p Password, err error) {
+// and 32 more. Repeating it can only tighten the password's limits. It returns the same errors as
+// IssuePassword; a revoked password is ErrInvalid.
+func (a *Client) ImportPassword(ctx context.Context, text, principal, note string, limits PasswordLimits) (Password, error) {
 	const op = "import password"
 	if err := a.backend.CheckString(op, "the principal and the note", principal+" "+note); err != nil {
 		return Password{}, err
@@ -66,28 +66,14 @@ func (a *Client) ImportPassword(ctx context.Context, text, principal, note strin
 		}
 	}
 	m := a.newPassword(text, principal, note, limits)
-	err = a.changePassword(ctx, op, func(*Access) (*lockstepv1.Password, error) {
-		f, err := a.backend.Send(ctx, op, false /* changes */, withHashes())
-		list, err := expect(op, f.GetAcl(), err)
-		if err != nil {
-			return nil, err
-		}
-		p = passwordOf(m)
-		i := slices.IndexFunc(list.GetPasswords(), func(p *lockstepv1.Password) bool { return p.GetId() == m.GetId() })
-		if i < 0 {
-			return m, nil
-		}
-		existing := list.GetPasswords()[i]
-		if existing.GetPrincipal() != principal || !slices.Equal(existing.GetHash(), m.GetHash()) {
-			return nil, &client.Error{
-				Op: op, Err: client.ErrInvalid,
-				Detail: "the password " + p.ID + " exists with another secret or principal: generate a whole new one, also its ID",
-			}
-		}
-		p.Note, p.Issued = existing.GetNote(), passwordOf(existing).Issued
-		return limits.change(p.ID), nil
-	})
-	return p, err
+	if err := a.changePassword(ctx, op, func(*Access) (*lockstepv1.Password, error) { return m, nil }); err != nil {
+		return Password{}, err
+	}
+	now, err := a.Access(ctx)
+	if err != nil {
+		return Password{}, err
+	}
+	return now.password(op, m.GetId())
 }
 
 // newPassword returns the change that adds a well-formed password.
@@ -98,10 +84,6 @@ func (a *Client) newPassword(text, principal, note string, limits PasswordLimits
 	m.Hash = hash[:]
 	m.Issued = a.backend.Now().Unix()
 	return m
-}
-
-func withHashes() *lockstepv1.ClientFrame {
-	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{WithHashes: true}}}
 }
 
 // LimitPassword lets edit change the limits of a password, and returns the new description. It calls edit again if
@@ -133,23 +115,17 @@ func (a *Client) RevokePassword(ctx context.Context, id string) (p Password, err
 	return p, err
 }
 
-// CopyPassword gives the cluster a password of another cluster. If it has the password already, it gets only the limits. It returns the
-// same errors as LimitPassword.
+// CopyPassword copies a password from another cluster. If this cluster already has it, the stricter
+// limits apply. It returns the same errors as LimitPassword.
 func (a *Client) CopyPassword(ctx context.Context, from *Client, id string) error {
 	const op = "copy password"
-	// The original is read after the version of this list. So a copy cannot undo a revocation that has reached both clusters.
-	return a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
-		f, err := from.backend.Send(ctx, op, false /* changes */, withHashes())
-		list, err := expect(op, f.GetAcl(), err)
+	return a.changePassword(ctx, op, func(*Access) (*lockstepv1.Password, error) {
+		list, err := from.getACL(ctx, op, &lockstepv1.GetACL{WithHashes: true})
 		if err != nil {
 			return nil, err
 		}
-		original, err := access(list).password(op, id)
-		if err != nil {
+		if _, err := access(list).password(op, id); err != nil {
 			return nil, err
-		}
-		if _, err := now.password(op, id); err == nil {
-			return original.change(id), nil
 		}
 		i := slices.IndexFunc(list.GetPasswords(), func(p *lockstepv1.Password) bool { return p.GetId() == id })
 		return list.GetPasswords()[i], nil
@@ -167,6 +143,7 @@ func (a *Client) changePassword(ctx context.Context, op string, changeOf func(*A
 		if err != nil {
 			return err
 		}
+		now.Revoked = nil // the cluster keeps them
 		// The rest of the list stays as it is, so there is nothing to confirm.
 		err = a.setACL(ctx, op, &lockstepv1.SetACL{Acl: wireACL(&now.ACL), Version: now.Version, AllowLockout: true, Password: m})
 		if !errors.Is(err, client.ReasonValueChanged) {

@@ -312,6 +312,7 @@ func revokedOf(in *lockstepv1.RevokedCertificate) (out RevokedCertificate) {
 	out.Principal = in.GetPrincipal()
 	out.Serial = in.GetSerial()
 	out.Before = wallTime(in.GetBefore())
+	out.Password = in.GetPassword()
 	return out
 }
 
@@ -383,6 +384,33 @@ func passwordOf(in *lockstepv1.Password) (out Password) {
 	return out
 }
 
+// nodeCredentials translates *lockstepv1.NodeCredentials to NodeCredentials.
+func nodeCredentials(in *lockstepv1.NodeCredentials) (out NodeCredentials) {
+	out.Node = in.GetNode()
+	out.Responded = in.GetResponded()
+	out.ACLVersion = in.GetAclVersion()
+	out.Now = timeOfDay(in.GetNowNs())
+	if list := in.GetCredentials(); len(list) > 0 {
+		out.Credentials = make([]Credential, len(list))
+		for i := range list {
+			out.Credentials[i] = credential(list[i])
+		}
+	}
+	out.Truncated = in.GetTruncated()
+	return out
+}
+
+// credential translates *lockstepv1.Credential to Credential.
+func credential(in *lockstepv1.Credential) (out Credential) {
+	out.Principal = in.GetPrincipal()
+	out.Serial = in.GetSerial()
+	out.Password = in.GetPassword()
+	out.Issued = wallTime(in.GetIssued())
+	out.Connections = in.GetConnections()
+	out.Own = in.GetOwn()
+	return out
+}
+
 // wireRevoked translates *RevokedCertificate to *lockstepv1.RevokedCertificate.
 func wireRevoked(in *RevokedCertificate) (out *lockstepv1.RevokedCertificate) {
 	if in == nil {
@@ -392,6 +420,7 @@ func wireRevoked(in *RevokedCertificate) (out *lockstepv1.RevokedCertificate) {
 	out.Principal = in.Principal
 	out.Serial = in.Serial
 	out.Before = unixTime(in.Before)
+	out.Password = in.Password
 	return out
 }
 

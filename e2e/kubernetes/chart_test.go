@@ -51,7 +51,7 @@ func install(t *testing.T, r *release) {
 	clients := r.documented("Clients")
 	r.write("values.yaml", clients[0])
 	r.run(clients[1])
-	r.run("lockstep acl allow operator / admin; lockstep acl revoke thief")
+	r.run("lockstep acl allow operator / admin; lockstep acl allow thief /loot; lockstep acl revoke thief")
 	r.upgrade("--values values.yaml")
 	r.run("kubectl rollout status statefulset/lockstep")
 	r.requireStops(1)

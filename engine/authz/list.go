@@ -9,7 +9,8 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// MaxEntries bounds the rules of a list, its quotas, its revoked certificates and its passwords.
+// MaxEntries limits a list's rules, quotas and passwords. Revocations have no limit: they are
+// permanent, so a full list would make it impossible to revoke. Only operators can add them.
 const MaxEntries = 1024
 
 // List says who may do what. Rules only give permissions and never take any away, so their order does not
@@ -21,9 +22,9 @@ type List struct {
 	Rules []Rule
 	// Quotas are in order of principal and namespace.
 	Quotas []Quota
-	// Revoked certificates are in order of principal and serial number.
+	// Revoked is in order of principal, serial number and password ID.
 	Revoked []Revoked
-	// Passwords are in order of ID.
+	// Passwords are in order of ID. None of them is revoked.
 	Passwords []Password
 }
 
@@ -49,6 +50,19 @@ func (l *List) Sort() {
 	slices.SortFunc(l.Rules, Rule.compare)
 	slices.SortFunc(l.Quotas, Quota.compare)
 	slices.SortFunc(l.Revoked, Revoked.compare)
+}
+
+// After returns the list that results from a change, or what is wrong with the change. Its rules
+// and quotas replace the old ones, its revocations are added, and its passwords are changes.
+func (l *List) After(change *List) (after List, wrong string) {
+	after = List{Rules: change.Rules, Quotas: change.Quotas, Revoked: l.Revoked, Passwords: slices.Clone(l.Passwords)}
+	for i := range change.Passwords {
+		if wrong := after.changePassword(&change.Passwords[i]); wrong != "" {
+			return List{}, wrong
+		}
+	}
+	after.Revoke(change.Revoked...)
+	return after, ""
 }
 
 // Matches reports whether a principal matches a pattern.

@@ -17,14 +17,17 @@ const (
 	MaxNoteBytes = 256
 
 	idDigits = 12
+	// nowhere is a network without clients. An empty list of networks would allow all.
+	nowhere = "0.0.0.0/32"
 	// lastSecond is the end of the year 9999. JSON has no later times.
 	lastSecond = 253402300799
 )
 
 // Password lets whoever knows it act as a principal.
 //
-// The same type describes a change. With a Hash, the change issues a password. With Revoke, it removes the password that has
-// the ID. Otherwise it replaces that password's Expires and Networks.
+// The same type describes a change. With a Hash, the change issues a password, or tightens its
+// limits if it exists. With Revoke, it revokes the password that has the ID. Otherwise it replaces
+// that password's Expires and Networks.
 type Password struct {
 	// ID is the public part of the password: 12 hexadecimal digits.
 	ID string
@@ -76,26 +79,75 @@ func findPassword(in []Password, id string) (int, bool) {
 	return slices.BinarySearchFunc(in, id, func(p Password, id string) int { return strings.Compare(p.ID, id) })
 }
 
-// PasswordsAfter returns the passwords that the list has after some changes, or what is wrong with these.
-func (l *List) PasswordsAfter(changes []Password) (after []Password, wrong string) {
-	after = slices.Clone(l.Passwords)
-	for _, c := range changes {
-		switch i, found := findPassword(after, c.ID); {
-		case c.hashed() && found:
-			return nil, fmt.Sprintf("a password with the ID %s already exists: generate another one", c.ID)
-		case c.hashed() && len(after) >= MaxEntries:
-			return nil, fmt.Sprintf("there are %d passwords, and no more are allowed: revoke those that have expired", len(after))
-		case c.hashed():
-			after = slices.Insert(after, i, c)
-		case !found:
-			return nil, fmt.Sprintf("there is no password with the ID %s: `lockstep passwords` lists them", c.ID)
-		case c.Revoke:
-			after = slices.Delete(after, i, i+1)
-		default:
-			after[i].Expires, after[i].Networks = c.Expires, c.Networks
-		}
+func (p *Password) credential() Credential {
+	return Credential{Principal: p.Principal, Password: p.ID, Issued: p.Issued}
+}
+
+// changePassword applies a change in place, or returns what is wrong with it.
+func (l *List) changePassword(c *Password) (wrong string) {
+	switch i, found := findPassword(l.Passwords, c.ID); {
+	case c.hashed():
+		return l.issuePassword(c)
+	case !found:
+		return fmt.Sprintf("there is no password with the ID %s: `lockstep passwords` lists them", c.ID)
+	case c.Revoke:
+		l.Revoke(Revoked{Principal: l.Passwords[i].Principal, Password: c.ID})
+	default:
+		l.Passwords[i].Expires, l.Passwords[i].Networks = c.Expires, c.Networks
 	}
-	return after, ""
+	return ""
+}
+
+func (l *List) issuePassword(p *Password) (wrong string) {
+	i, found := findPassword(l.Passwords, p.ID)
+	by, revoked := l.Revokes(p.credential())
+	switch {
+	case revoked && by.Password != "":
+		return fmt.Sprintf("the password %s is permanently revoked: generate a new one", p.ID)
+	case revoked:
+		return fmt.Sprintf("the password %s is dated before the revocation of %q: check your clock, and generate a new one", p.ID, by.Principal)
+	case found && (l.Passwords[i].Hash != p.Hash || l.Passwords[i].Principal != p.Principal):
+		return fmt.Sprintf("the password %s already exists with another secret or principal: generate a new one, including its ID", p.ID)
+	case found:
+		l.Passwords[i].tighten(p)
+	case len(l.Passwords) >= MaxEntries:
+		return fmt.Sprintf("there are %d passwords, and no more are allowed: revoke those that have expired", len(l.Passwords))
+	default:
+		l.Passwords = slices.Insert(l.Passwords, i, *p)
+	}
+	return ""
+}
+
+// tighten restricts p to what both copies of the password allow.
+func (p *Password) tighten(other *Password) {
+	p.Issued = min(p.Issued, other.Issued)
+	p.Expires = min(cmp.Or(p.Expires, other.Expires), cmp.Or(other.Expires, p.Expires))
+	p.Networks = intersect(p.Networks, other.Networks)
+}
+
+// intersect returns the networks that both lists allow. An empty list allows all.
+func intersect(a, b []string) []string {
+	if len(a) == 0 {
+		return b
+	}
+	if len(b) == 0 || slices.Equal(a, b) {
+		return a
+	}
+	both := slices.DeleteFunc(slices.Concat(a, b), func(network string) bool { return !within(network, a) || !within(network, b) })
+	if len(both) == 0 {
+		return []string{nowhere}
+	}
+	slices.Sort(both)
+	both = slices.Compact(both)
+	return both[:min(len(both), MaxNetworks)]
+}
+
+func within(network string, list []string) bool {
+	inner, _ := netip.ParsePrefix(network)
+	return slices.ContainsFunc(list, func(text string) bool {
+		outer, _ := netip.ParsePrefix(text)
+		return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
+	})
 }
 
 // Settled reports whether the list contains only complete passwords, as a stored list must, and no changes.
@@ -109,7 +161,7 @@ func (l *List) checkPasswords(checkName func(string) string) string {
 	}
 	for i := range l.Passwords {
 		p := &l.Passwords[i]
-		if what := cmp.Or(checkName(p.Principal), p.check(), p.checkLimits()); what != "" {
+		if what := cmp.Or(checkName(p.Principal), checkPasswordID(p.ID), p.check(), p.checkLimits()); what != "" {
 			return what
 		}
 		if i > 0 && l.Passwords[i-1].ID >= p.ID {
@@ -119,10 +171,15 @@ func (l *List) checkPasswords(checkName func(string) string) string {
 	return ""
 }
 
+func checkPasswordID(id string) string {
+	if len(id) != idDigits || strings.Trim(id, "0123456789abcdef") != "" {
+		return fmt.Sprintf("the ID of a password must have %d hexadecimal digits", idDigits) // the text may be a secret
+	}
+	return ""
+}
+
 func (p *Password) check() string {
 	switch {
-	case len(p.ID) != idDigits || strings.Trim(p.ID, "0123456789abcdef") != "":
-		return fmt.Sprintf("the ID of a password must have %d hexadecimal digits", idDigits) // the text may be a secret
 	case len(p.Note) > MaxNoteBytes || !printable(p.Note):
 		return fmt.Sprintf("the note of a password must be one line of at most %d bytes", MaxNoteBytes)
 	case !p.hashed() && p.Principal == "" && p.Note == "":

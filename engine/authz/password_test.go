@@ -52,8 +52,8 @@ func TestPasswordsAreBounded(t *testing.T) {
 	for i := range authz.MaxEntries + 1 {
 		changes = append(changes, authz.Password{ID: fmt.Sprintf("%012x", i), Hash: [32]byte{1}, Principal: "ci"})
 	}
-	full, _ := new(authz.List).PasswordsAfter(changes[1:])
-	assert.Len(t, full, authz.MaxEntries)
-	_, wrong := new(authz.List).PasswordsAfter(changes)
+	full, _ := new(authz.List).After(&authz.List{Passwords: changes[1:]})
+	assert.Len(t, full.Passwords, authz.MaxEntries)
+	_, wrong := new(authz.List).After(&authz.List{Passwords: changes})
 	assert.Contains(t, wrong, "no more are allowed")
 }

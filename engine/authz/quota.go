@@ -90,46 +90,6 @@ func compareBool(a, b bool) int {
 	}
 }
 
-// Revoked says that certificates are no longer accepted, although they have not expired.
-type Revoked struct {
-	// Principal is the name in the certificates. It may be empty if Serial names the certificate.
-	Principal string
-	// Serial is the serial number of one certificate, in hexadecimal digits. Without it, all
-	// certificates of the principal that were issued before Before are revoked.
-	Serial string
-	// Before is a time in seconds since 1970.
-	Before int64
-}
-
-func (r Revoked) compare(other Revoked) int {
-	return cmp.Or(strings.Compare(r.Principal, other.Principal), strings.Compare(r.Serial, other.Serial))
-}
-
-// Revokes returns the entry that revokes a certificate, if there is one. issued is in seconds since
-// 1970.
-func (l *List) Revokes(principal, serial string, issued int64) (by Revoked, revoked bool) {
-	i := slices.IndexFunc(l.Revoked, func(r Revoked) bool {
-		if r.Serial != "" {
-			return r.Serial == serial && (r.Principal == "" || r.Principal == principal)
-		}
-		return r.Principal == principal && issued < r.Before
-	})
-	if i < 0 {
-		return Revoked{}, false
-	}
-	return l.Revoked[i], true
-}
-
-const (
-	// maxSerial is the length of the longest serial number that X.509 allows, in hexadecimal digits.
-	maxSerial = 40
-	// nodes is the prefix of the principals of nodes.
-	nodes = "node/"
-)
-
-// OfNode reports whether the revocation names a node.
-func (r Revoked) OfNode() bool { return strings.HasPrefix(r.Principal, nodes) }
-
 func (l *List) checkQuotas(checkName func(string) string) string {
 	if len(l.Quotas) > MaxEntries {
 		return fmt.Sprintf("there are %d quotas, at most %d are allowed: use patterns", len(l.Quotas), MaxEntries)
@@ -158,27 +118,6 @@ func (q Quota) check(checkName func(string) string) string {
 	if lockpath.ValidatePrefix(q.Namespace) != nil || lockpath.Namespace(q.Namespace) != q.Namespace {
 		return fmt.Sprintf("the quota of %q does not name a namespace: write a first path segment such as /orders, or / for all namespaces",
 			q.Namespace)
-	}
-	return ""
-}
-
-func (l *List) checkRevoked(checkName func(string) string) string {
-	if len(l.Revoked) > MaxEntries {
-		return fmt.Sprintf("there are %d revoked certificates, at most %d are allowed: remove those that have expired",
-			len(l.Revoked), MaxEntries)
-	}
-	for i, r := range l.Revoked {
-		switch {
-		case r.Serial == "" && (r.Principal == "" || r.Before <= 0):
-			return "a revocation names neither a certificate by its serial number nor a principal and a time"
-		case len(r.Serial) > maxSerial || strings.Trim(r.Serial, "0123456789abcdef") != "":
-			return fmt.Sprintf("the serial number is %q: want up to %d hexadecimal digits", r.Serial, maxSerial)
-		case i > 0 && l.Revoked[i-1].compare(r) >= 0:
-			return fmt.Sprintf("the revocation for %q is listed twice or out of order", r.Principal+r.Serial)
-		}
-		if what := checkName(r.Principal); what != "" {
-			return what
-		}
 	}
 	return ""
 }

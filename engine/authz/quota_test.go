@@ -42,25 +42,6 @@ func TestNamespacesHaveQuotas(t *testing.T) {
 	assert.EqualValues(t, 0, (&List{Quotas: l.Quotas[1:]}).QuotaIn("/b").Locks)
 }
 
-func TestRevokedCertificates(t *testing.T) {
-	l := List{Revoked: []Revoked{{Serial: "aa"}, {Principal: "ann", Before: 100}, {Principal: "bob", Serial: "b0"}}}
-	for _, c := range []struct {
-		principal, serial string
-		issued            int64
-		revoked           bool
-	}{
-		{"ann", "1", 99, true},
-		{"ann", "1", 100, false},
-		{"bob", "1", 99, false},
-		{"bob", "b0", 200, true},
-		{"ann", "b0", 200, false},
-		{"bob", "aa", 200, true},
-	} {
-		_, revoked := l.Revokes(c.principal, c.serial, c.issued)
-		assert.Equal(t, c.revoked, revoked, "%+v", c)
-	}
-}
-
 func TestQuotasAndRevocationsThatCannotBeMeantAreRejected(t *testing.T) {
 	fine := func(string) string { return "" }
 	for want, l := range map[string]List{
@@ -72,7 +53,7 @@ func TestQuotasAndRevocationsThatCannotBeMeantAreRejected(t *testing.T) {
 		"sets no limit":             {Quotas: []Quota{{Principal: "a"}}},
 		"is listed twice":           {Quotas: []Quota{{Principal: "a", Locks: 1}, {Principal: "a", Locks: 2}}},
 		"a * is allowed only":       {Quotas: []Quota{{Principal: "a*b", Locks: 1}}},
-		"names neither":             {Revoked: []Revoked{{Principal: "a"}}},
+		"exactly one of":            {Revoked: []Revoked{{Principal: "a"}}},
 		"40 hexadecimal digits":     {Revoked: []Revoked{{Serial: "xyz"}}},
 		"twice or out of order":     {Revoked: []Revoked{{Principal: "a", Before: 1}, {Principal: "a", Before: 2}}},
 		"at most 1024 are allowe":   {Quotas: make([]Quota, MaxEntries+1)},

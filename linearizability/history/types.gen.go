@@ -481,6 +481,7 @@ type RevokedCertificate struct {
 	Principal string `json:"principal,omitzero"`
 	Serial    string `json:"serial,omitzero"`
 	Before    int64  `json:"before,omitzero"`
+	Password  string `json:"password,omitzero"`
 }
 
 // Range is lockstep.v1.Range, whose comments describe the fields.

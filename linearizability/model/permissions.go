@@ -9,9 +9,8 @@ import (
 
 // ACL is an access control list. With the zero ACL, everybody may do everything.
 type ACL struct {
-	rules   []history.AccessRule
-	quotas  []history.Quota
-	revoked []history.RevokedCertificate
+	rules  []history.AccessRule
+	quotas []history.Quota
 	// version counts how often a list was set.
 	version uint64
 }
@@ -20,7 +19,7 @@ type ACL struct {
 func (s *Service) ACL() ACL { return s.acl }
 
 func (s *Service) newACL(l history.ACL) ACL {
-	return ACL{rules: l.Rules.Items(), quotas: l.Quotas.Items(), revoked: l.Revoked.Items(), version: s.acl.version + 1}
+	return ACL{rules: l.Rules.Items(), quotas: l.Quotas.Items(), version: s.acl.version + 1}
 }
 
 // matches reports whether a pattern describes a principal.
@@ -62,14 +61,11 @@ func (s *Service) setACL(x *session, c *history.Command) history.Result {
 	governed := slices.ContainsFunc(next.rules, func(r history.AccessRule) bool {
 		return r.Path == everything && r.Permissions&history.Admin != 0
 	})
-	revokesItself := slices.ContainsFunc(next.revoked, func(r history.RevokedCertificate) bool {
-		return r.Principal == x.principal && r.Serial == "" && !slices.Contains(s.acl.revoked, r)
-	})
 	turnsOff := len(next.rules) == 0 && len(s.acl.rules) > 0
 	switch {
 	case c.Version != s.acl.version:
 		return s.reject(history.ReasonVersion)
-	case len(next.rules) > 0 && !governed, !c.AllowLockout && (turnsOff || revokesItself || !next.operator(x.principal)):
+	case len(next.rules) > 0 && !governed, !c.AllowLockout && (turnsOff || !next.operator(x.principal)):
 		return s.reject(history.ReasonLockout)
 	}
 	s.acl = next

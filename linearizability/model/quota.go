@@ -1,6 +1,7 @@
 package model
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -97,18 +98,33 @@ func validACL(l history.ACL) bool {
 		}
 	}
 	for i, r := range revoked {
-		switch {
-		case len(r.Principal) > maxPrincipalBytes:
-			return false
-		case r.Serial == "" && (r.Principal == "" || r.Before <= 0):
-			return false
-		case len(r.Serial) > maxSerial || strings.Trim(r.Serial, "0123456789abcdef") != "":
-			return false
-		case i > 0 && !inOrder(revoked[i-1].Principal, r.Principal, revoked[i-1].Serial, r.Serial):
+		if !validRevocation(r) || i > 0 && slices.Compare(revocationKey(revoked[i-1]), revocationKey(r)) >= 0 {
 			return false
 		}
 	}
-	return max(len(rules), len(quotas), len(revoked)) <= maxACL
+	return max(len(rules), len(quotas)) <= maxACL
+}
+
+var (
+	serialNumber  = regexp.MustCompile(`^(0|[1-9a-f][0-9a-f]*)$`)
+	passwordID    = regexp.MustCompile(`^[0-9a-f]{12}$`)
+	decoratedName = regexp.MustCompile(`(?i)^\s|\s$|^(subject *[=:] *)?/?(cn|dns|uri) *[=:]`)
+)
+
+func revocationKey(r history.RevokedCertificate) []string {
+	return []string{r.Principal, r.Serial, r.Password}
+}
+
+func validRevocation(r history.RevokedCertificate) bool {
+	switch {
+	case len(r.Principal) > maxPrincipalBytes:
+		return false
+	case r.Serial != "":
+		return r.Before == 0 && r.Password == "" && len(r.Serial) <= maxSerial && serialNumber.MatchString(r.Serial)
+	case r.Password != "":
+		return r.Before == 0 && passwordID.MatchString(r.Password)
+	}
+	return r.Before > 0 && validPattern(r.Principal) && !decoratedName.MatchString(r.Principal)
 }
 
 func validPattern(pattern string) bool {

@@ -15,15 +15,20 @@ func changes(before, after *authz.List) string {
 	all := passwordChanges(before, after)
 	all = differences(all, before.Rules, after.Rules, authz.Rule.String)
 	all = differences(all, before.Quotas, after.Quotas, func(q authz.Quota) string { return "quota of " + q.Principal + q.Namespace })
-	all = differences(all, before.Revoked, after.Revoked,
-		func(r authz.Revoked) string { return "revocation of " + cmp.Or(r.Principal, r.Serial) })
+	for _, r := range before.Missing(after.Revoked) {
+		if r.Password != "" {
+			all = append(all, fmt.Sprintf("password %s of %s revoked", r.Password, cmp.Or(r.Principal, "an unknown principal")))
+		} else {
+			all = append(all, "+ revocation of "+strings.TrimSpace(r.Principal+" "+r.Serial))
+		}
+	}
 	if len(all) == 0 {
 		return "no change"
 	}
 	return strings.Join(all, "; ")
 }
 
-// passwordChanges names the passwords that were issued, limited and revoked. It leaves out their hashes.
+// passwordChanges names the passwords that were issued or limited. It leaves out their hashes.
 func passwordChanges(before, after *authz.List) (all []string) {
 	for i := range after.Passwords {
 		p := &after.Passwords[i]
@@ -31,11 +36,6 @@ func passwordChanges(before, after *authz.List) (all []string) {
 			all = append(all, fmt.Sprintf("password %s of %s issued: %s", p.ID, p.Principal, limitsOf(p)))
 		} else if old.Expires != p.Expires || !slices.Equal(old.Networks, p.Networks) {
 			all = append(all, fmt.Sprintf("password %s of %s limited: %s", p.ID, p.Principal, limitsOf(p)))
-		}
-	}
-	for i := range before.Passwords {
-		if p := &before.Passwords[i]; after.Password(p.ID) == nil {
-			all = append(all, fmt.Sprintf("password %s of %s revoked", p.ID, p.Principal))
 		}
 	}
 	return all

@@ -52,6 +52,8 @@ type Responder interface {
 	Abilities() *lockstepv1.AbilitiesReply
 	// ProbedStatus returns this node's status, or nil if Raft has not loaded its state yet. It may block briefly.
 	ProbedStatus() *lockstepv1.Status
+	// FindCredentials closes all revoked connections, and returns the matching credentials that this node has seen.
+	FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials
 }
 
 // Caller sends requests to other nodes and answers theirs, over one stream per node. All methods
@@ -250,6 +252,14 @@ func (a *Caller) respond(ctx context.Context, r responder, q *lockstepv1.PeerReq
 		go func() { // the stream carries urgent requests, too
 			if status := a.responses.ProbedStatus(); status != nil {
 				reply.Body = &lockstepv1.PeerReply_Status{Status: status}
+			}
+			r.send(reply)
+		}()
+	case *lockstepv1.PeerRequest_FindCredentials:
+		go func() {
+			found := a.responses.FindCredentials(body.FindCredentials)
+			if r.writer.Pending() <= historyBytes {
+				reply.Body = &lockstepv1.PeerReply_Credentials{Credentials: found}
 			}
 			r.send(reply)
 		}()

@@ -43,6 +43,10 @@ func (n *node) History(_ context.Context, q *lockstepv1.ListHistory, done func(*
 	done(&lockstepv1.History{Records: [][]byte{[]byte(q.GetPrefix())}}, nil)
 }
 
+func (n *node) FindCredentials(*lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
+	return nil
+}
+
 func (n *node) ProbedStatus() *lockstepv1.Status { return nil }
 
 func (n *node) Abilities() *lockstepv1.AbilitiesReply { return nil }

@@ -38,6 +38,7 @@ func (m *Manager) Admit(c Client) (account *fairshare.Account, leave func(), rej
 	}
 	m.mu.Lock()
 	m.conns[c] = struct{}{}
+	m.seen.add(peer)
 	closed := m.closed
 	m.mu.Unlock()
 	if why := m.revoked(peer); why != "" { // only now: DropRevoked may have run just before

@@ -41,6 +41,7 @@ type Manager struct {
 	handlers   map[route]Handler
 	links      map[string]*link
 	conns      map[Client]struct{}
+	seen       seenCredentials
 
 	randMu sync.Mutex
 	rand   *rand.Rand
@@ -151,6 +152,7 @@ func (m *Manager) serve(conn transport.Conn, account *fairshare.Account) {
 		return
 	}
 	m.conns[conn] = struct{}{}
+	m.seen.add(conn.Peer())
 	m.counts.connections.Add(1)
 	m.running.Add(1)
 	m.acceptStreams(conn, account, func() {

@@ -226,6 +226,7 @@ func fromRevokedCertificate(in *lockstepv1.RevokedCertificate) (out authz.Revoke
 	out.Principal = in.GetPrincipal()
 	out.Serial = in.GetSerial()
 	out.Before = in.GetBefore()
+	out.Password = in.GetPassword()
 	return out
 }
 
@@ -1056,6 +1057,7 @@ func toRevokedCertificate(in *authz.Revoked) (out *lockstepv1.RevokedCertificate
 	out.Principal = in.Principal
 	out.Serial = in.Serial
 	out.Before = in.Before
+	out.Password = in.Password
 	return out
 }
 

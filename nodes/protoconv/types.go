@@ -21,7 +21,7 @@ import (
 //lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=- WaitingSinceNs=- Attempts=- WaitingSession=- MoreHolders=-
 //lockstep:copy WaitGraph(*engine.WaitGraph) *lockstepv1.WaitGraph Sessions=- Info=-
 //lockstep:copy toBlockingLock(*engine.BlockingLock) *lockstepv1.BlockingLock Attempts=-
-//lockstep:copy toACL(*authz.List) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=-
+//lockstep:copy toACL(*authz.List) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=- Nodes=-
 //lockstep:copy toPassword(*authz.Password) *lockstepv1.Password Hash=- Revoke=-
 //lockstep:copy toAccessRule(*authz.Rule) *lockstepv1.AccessRule
 //lockstep:copy Usage(engine.Usage) *lockstepv1.Usage Locks=- RequestsPerSecond=- Busiest=-

@@ -19,8 +19,9 @@ type Operators interface {
 	// CertificatesRevoked is called when the access control list revokes certificates. It must return
 	// quickly.
 	CertificatesRevoked()
-	// WouldCutOff returns why members would lose contact with the cluster if these certificates were revoked, or "".
-	WouldCutOff(ctx context.Context, list *authz.List) string
+	// WouldCutOff returns why these revocations would disconnect too many members, or "". If
+	// confirmed is set, they may disconnect a minority.
+	WouldCutOff(ctx context.Context, list *authz.List, confirmed bool) string
 }
 
 // noteACL caches the access control list, so that readers need not lock the replica.
@@ -71,7 +72,7 @@ func (s *Server) Revoked(peer transport.Peer) string {
 	if list == nil {
 		return ""
 	}
-	by, revoked := Revocation(list, peer)
+	by, revoked := list.Revokes(credentialOf(peer))
 	next := "ask an operator for a new one"
 	if peer.Node != "" {
 		next = "give the node a new one, with `lockstepd certs renew`"
@@ -85,16 +86,6 @@ func (s *Server) Revoked(peer transport.Peer) string {
 		return fmt.Sprintf("certificates of %q issued before %s are revoked: %s",
 			peer.Principal, time.Unix(by.Before, 0).UTC().Format(time.RFC3339), next)
 	}
-}
-
-// Revocation returns the entry that revokes the certificate of a peer, if there is one. The holder of a certificate that nodes
-// share chooses its own ID. So "node/*" applies to all IDs, also to those of future members.
-func Revocation(list *authz.List, peer transport.Peer) (by authz.Revoked, revoked bool) {
-	by, revoked = list.Revokes(peer.Principal, peer.Serial, peer.Issued.Unix())
-	if revoked || peer.Node == "" {
-		return by, revoked
-	}
-	return list.Revokes("node/*", peer.Serial, peer.Issued.Unix())
 }
 
 // knownPermissions caches what one access control list says about a client. revoked is why its credentials are revoked, or "".

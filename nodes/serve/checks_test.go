@@ -90,8 +90,11 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{Header: h, Acl: &lockstepv1.ACL{
 			Rules:   []*lockstepv1.AccessRule{{Principal: "p", Path: "/a", Permissions: 1}},
 			Quotas:  []*lockstepv1.Quota{{Namespace: "/a", Locks: 1}, {Principal: "p", Locks: 1}},
-			Revoked: []*lockstepv1.RevokedCertificate{{Principal: "p", Serial: "1"}},
+			Revoked: []*lockstepv1.RevokedCertificate{{Principal: "p", Serial: "1"}, {Password: "0123456789ab"}},
 		}}}},
+		{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{
+			Find: &lockstepv1.RevokedCertificate{Principal: "p", Serial: "1", Password: "1"},
+		}}},
 		{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: &lockstepv1.AcquireLease{
 			Secret: secret, Label: "l", Host: "h", ClientKind: "k",
 			Path: "/a", Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: []byte("v"), Link: "http://l",
@@ -135,6 +138,7 @@ func whole() []*lockstepv1.ClientFrame {
 var elsewhere = map[protoreflect.FullName]string{
 	"lockstep.v1.ACL.principal":       "it belongs to an answer",
 	"lockstep.v1.ACL.info":            "it belongs to an answer",
+	"lockstep.v1.ACL.nodes":           "it belongs to a response",
 	"lockstep.v1.ACL.usage":           "it belongs to an answer",
 	"lockstep.v1.Leftover.principal":  "it belongs to an answer",
 	"lockstep.v1.ListHistory.actions": "package audit knows the actions",

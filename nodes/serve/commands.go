@@ -104,17 +104,3 @@ func (q *request) Failed(err error) {
 		q.fail(q.server.problem(err))
 	}
 }
-
-// setACL proposes an access control list, unless it would cut off a member.
-func setACL(q *request) {
-	q.runAsync(func() {
-		c := q.command.(*engine.SetACL)
-		if !c.AllowLockout && len(c.List.Revoked) > 0 {
-			if why := q.server.operators.WouldCutOff(q.ctx, &c.List); why != "" {
-				q.reject(&engine.Rejected{Reason: engine.ReasonLockout, Detail: why})
-				return
-			}
-		}
-		_ = q.propose()
-	})
-}

@@ -237,6 +237,9 @@ func getACL(q *request) {
 			p.Hash = hash[:]
 		}
 	}
+	if find := q.frame.GetGetAcl().GetFind(); find != nil && out.GetOperator() {
+		out.Nodes = q.server.collectCredentials(find)
+	}
 	out.Usage = q.server.usages(out.GetPrincipal(), out.GetOperator())
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Acl{Acl: out}})
 }

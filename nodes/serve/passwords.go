@@ -106,17 +106,14 @@ func passwordOf(peer transport.Peer) (id string, presented bool) {
 func (s *Server) unusable(list *authz.List, id string, peer transport.Peer) string {
 	var why string
 	switch p := list.Password(id); {
-	case p == nil || p.Principal != peer.Principal || p.Issued != peer.Issued.Unix():
+	case p == nil || p.Principal != peer.Principal:
 		why = "is revoked"
 	case p.Expired(s.clocks.Wall().Unix()):
 		why = "expired at " + time.Unix(p.Expires, 0).UTC().Format(time.RFC3339)
 	case !p.UsableFrom(peer.Address):
 		why = "may not be used from " + peer.Address
 	default:
-		if _, revoked := list.Revokes(p.Principal, "", p.Issued); !revoked {
-			return ""
-		}
-		why = "is revoked together with the certificates of its principal"
+		return ""
 	}
 	return fmt.Sprintf("the password %s of %q %s: ask an operator for another one", id, peer.Principal, why)
 }

@@ -40,6 +40,8 @@ type Peers interface {
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
 	Admit(c peers.Client) (account *fairshare.Account, leave func(), rejected *lockstepv1.Problem)
 	Rejection(node string) string
+	DropRevoked()
+	Credentials() map[peers.Credential]int
 }
 
 // Raft is the part of Raft that the server needs.

@@ -71,7 +71,7 @@ var table = map[protoreflect.Name]*row{
 	"get_cluster":   {who: anybody, consistency: statusCollected, cost: large, response: getCluster},
 	"list_members":  {who: anybody, consistency: linearizable, cost: ordinary, response: listMembers},
 	"change_member": {who: operatorsOnly, consistency: byLeader, cost: ordinary, response: changeMember, check: checkChange},
-	"get_acl":       {who: anybody, consistency: asRequested, cost: large, response: getACL},
+	"get_acl":       {who: anybody, consistency: asRequested, cost: large, response: getACL, check: checkGetACL},
 	"set_acl":       {who: operatorsOnly, consistency: inLog, cost: ordinary, response: setACL},
 
 	// The federation.

@@ -93,7 +93,9 @@ func (w *world) oddACL(r engine.Request) engine.Command {
 	case 5:
 		c.List.Quotas = []authz.Quota{{Namespace: "/a", Locks: 1, Waiters: w.rng.Uint32N(2)}, {Principal: "p", Locks: 1}}
 	case 6:
-		c.List.Revoked = []authz.Revoked{{Principal: pick(w, "node/n1", "p", ""), Serial: pick(w, "", "x", "af"), Before: w.rng.Int64N(2)}}
+		c.List.Revoked = []authz.Revoked{{
+			Principal: pick(w, "node/n1", "p", "", "cn:p", "*p"), Serial: pick(w, "", "x", "af", "0a"), Before: w.rng.Int64N(2),
+		}}
 	default:
 		c.List.Revoked = []authz.Revoked{{Principal: "p", Before: 1}, {Principal: "a", Before: 1}}
 	}

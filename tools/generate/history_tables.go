@@ -127,7 +127,7 @@ var omitted = []string{
 	"Acquire.link", "AcquireLease.link",
 	"Grant.link", "Grant.trace_id", "Event.label", "Deadlock.Link.label",
 	// What only get-acl returns.
-	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage",
+	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage", "ACL.nodes", "GetACL.find",
 	// Passwords say who a caller is, and decide nothing about locks.
 	"ACL.passwords", "SetACL.password", "GetACL.with_hashes",
 }

@@ -583,7 +583,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -8540,7 +8540,10 @@ type GetACL struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Consistency *Consistency           `protobuf:"bytes,1,opt,name=consistency,proto3" json:"consistency,omitempty"`
 	// An operator also gets the hashes of the passwords, to copy them to another cluster.
-	WithHashes    bool `protobuf:"varint,2,opt,name=with_hashes,json=withHashes,proto3" json:"with_hashes,omitempty"`
+	WithHashes bool `protobuf:"varint,2,opt,name=with_hashes,json=withHashes,proto3" json:"with_hashes,omitempty"`
+	// An operator also gets ACL.nodes: the credentials with this serial number, password ID or
+	// principal. The search ignores case and issue times.
+	Find          *RevokedCertificate `protobuf:"bytes,3,opt,name=find,proto3" json:"find,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8589,6 +8592,13 @@ func (x *GetACL) GetWithHashes() bool {
 	return false
 }
 
+func (x *GetACL) GetFind() *RevokedCertificate {
+	if x != nil {
+		return x.Find
+	}
+	return nil
+}
+
 // ACL says which principals may do what. Without rules, everybody may do everything. From the first
 // rule on, principals may do only what a rule allows.
 type ACL struct {
@@ -8606,7 +8616,9 @@ type ACL struct {
 	// Usage by principal, highest first. A principal that is not an operator gets its own usage.
 	Usage []*Usage `protobuf:"bytes,110,rep,name=usage,proto3" json:"usage,omitempty"`
 	// Only operators get them. SetACL ignores them.
-	Passwords     []*Password `protobuf:"bytes,111,rep,name=passwords,proto3" json:"passwords,omitempty"`
+	Passwords []*Password `protobuf:"bytes,111,rep,name=passwords,proto3" json:"passwords,omitempty"`
+	// The response of each member to GetACL.find.
+	Nodes         []*NodeCredentials `protobuf:"bytes,112,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8700,6 +8712,13 @@ func (x *ACL) GetUsage() []*Usage {
 func (x *ACL) GetPasswords() []*Password {
 	if x != nil {
 		return x.Passwords
+	}
+	return nil
+}
+
+func (x *ACL) GetNodes() []*NodeCredentials {
+	if x != nil {
+		return x.Nodes
 	}
 	return nil
 }
@@ -9255,15 +9274,17 @@ func (x *Quota) GetRuns() uint32 {
 	return 0
 }
 
-// RevokedCertificate revokes one certificate by its serial number, or all certificates of a principal
-// that were issued before a time.
+// RevokedCertificate permanently revokes credentials. Exactly one of serial, before and password is set.
 type RevokedCertificate struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Principal string                 `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
-	// Hexadecimal digits.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With before: a name or a pattern, as in AccessRule. Otherwise only a label.
+	Principal string `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
+	// Revokes one certificate. Lowercase hexadecimal digits, without leading zeros.
 	Serial string `protobuf:"bytes,2,opt,name=serial,proto3" json:"serial,omitempty"`
-	// Seconds since 1970.
-	Before        int64 `protobuf:"varint,3,opt,name=before,proto3" json:"before,omitempty"`
+	// Revokes the certificates and passwords issued before this time, in seconds since 1970.
+	Before int64 `protobuf:"varint,3,opt,name=before,proto3" json:"before,omitempty"`
+	// Revokes the password with this ID.
+	Password      string `protobuf:"bytes,4,opt,name=password,proto3" json:"password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9319,6 +9340,192 @@ func (x *RevokedCertificate) GetBefore() int64 {
 	return 0
 }
 
+func (x *RevokedCertificate) GetPassword() string {
+	if x != nil {
+		return x.Password
+	}
+	return ""
+}
+
+// NodeCredentials is one node's response to GetACL.find.
+type NodeCredentials struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// If false, the fields below are unset.
+	Responded bool `protobuf:"varint,2,opt,name=responded,proto3" json:"responded,omitempty"`
+	// The node has closed all connections that this version of the ACL revokes.
+	AclVersion uint64 `protobuf:"varint,3,opt,name=acl_version,json=aclVersion,proto3" json:"acl_version,omitempty"`
+	// The node's wall clock, in nanoseconds since 1970.
+	NowNs int64 `protobuf:"varint,4,opt,name=now_ns,json=nowNs,proto3" json:"now_ns,omitempty"`
+	// Those with the most connections come first.
+	Credentials []*Credential `protobuf:"bytes,5,rep,name=credentials,proto3" json:"credentials,omitempty"`
+	// More credentials match than fit into the response.
+	Truncated     bool `protobuf:"varint,6,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeCredentials) Reset() {
+	*x = NodeCredentials{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeCredentials) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeCredentials) ProtoMessage() {}
+
+func (x *NodeCredentials) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeCredentials.ProtoReflect.Descriptor instead.
+func (*NodeCredentials) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+}
+
+func (x *NodeCredentials) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *NodeCredentials) GetResponded() bool {
+	if x != nil {
+		return x.Responded
+	}
+	return false
+}
+
+func (x *NodeCredentials) GetAclVersion() uint64 {
+	if x != nil {
+		return x.AclVersion
+	}
+	return 0
+}
+
+func (x *NodeCredentials) GetNowNs() int64 {
+	if x != nil {
+		return x.NowNs
+	}
+	return 0
+}
+
+func (x *NodeCredentials) GetCredentials() []*Credential {
+	if x != nil {
+		return x.Credentials
+	}
+	return nil
+}
+
+func (x *NodeCredentials) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+// Credential is a certificate or a password that a node has seen since it started.
+type Credential struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Principal string                 `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
+	// Either a serial number or a password ID.
+	Serial   string `protobuf:"bytes,2,opt,name=serial,proto3" json:"serial,omitempty"`
+	Password string `protobuf:"bytes,3,opt,name=password,proto3" json:"password,omitempty"`
+	// Seconds since 1970.
+	Issued int64 `protobuf:"varint,4,opt,name=issued,proto3" json:"issued,omitempty"`
+	// The number of open connections, of all protocols.
+	Connections uint32 `protobuf:"varint,5,opt,name=connections,proto3" json:"connections,omitempty"`
+	// This is the node's current certificate.
+	Own           bool `protobuf:"varint,6,opt,name=own,proto3" json:"own,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Credential) Reset() {
+	*x = Credential{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Credential) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Credential) ProtoMessage() {}
+
+func (x *Credential) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Credential.ProtoReflect.Descriptor instead.
+func (*Credential) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *Credential) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *Credential) GetSerial() string {
+	if x != nil {
+		return x.Serial
+	}
+	return ""
+}
+
+func (x *Credential) GetPassword() string {
+	if x != nil {
+		return x.Password
+	}
+	return ""
+}
+
+func (x *Credential) GetIssued() int64 {
+	if x != nil {
+		return x.Issued
+	}
+	return 0
+}
+
+func (x *Credential) GetConnections() uint32 {
+	if x != nil {
+		return x.Connections
+	}
+	return 0
+}
+
+func (x *Credential) GetOwn() bool {
+	if x != nil {
+		return x.Own
+	}
+	return false
+}
+
 // Password lets whoever knows it act as a principal. Its text is "lockstep_", the ID, "_" and 32 random hexadecimal digits.
 type Password struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -9334,7 +9541,7 @@ type Password struct {
 	Networks []string `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
 	// The SHA-256 of the text. Only for a new password in SetACL, and in the response to GetACL.with_hashes.
 	Hash []byte `protobuf:"bytes,7,opt,name=hash,proto3" json:"hash,omitempty"`
-	// Only in SetACL: removes the password.
+	// Only in SetACL: replaces the password with an entry in ACL.revoked.
 	Revoke        bool `protobuf:"varint,8,opt,name=revoke,proto3" json:"revoke,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9342,7 +9549,7 @@ type Password struct {
 
 func (x *Password) Reset() {
 	*x = Password{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9354,7 +9561,7 @@ func (x *Password) String() string {
 func (*Password) ProtoMessage() {}
 
 func (x *Password) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9367,7 +9574,7 @@ func (x *Password) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Password.ProtoReflect.Descriptor instead.
 func (*Password) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Password) GetId() string {
@@ -9426,7 +9633,7 @@ func (x *Password) GetRevoke() bool {
 	return false
 }
 
-// SetACL replaces the access control list, except for its passwords. The response is Done.
+// SetACL replaces the rules and quotas, and adds revocations. The response is Done.
 type SetACL struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -9437,6 +9644,7 @@ type SetACL struct {
 	// checked.
 	AllowLockout bool `protobuf:"varint,4,opt,name=allow_lockout,json=allowLockout,proto3" json:"allow_lockout,omitempty"`
 	// A password to issue (with hash) or to revoke. Otherwise it has only id, expires and networks, and replaces these limits.
+	// Reissuing an existing password can only tighten its limits.
 	Password      *Password `protobuf:"bytes,5,opt,name=password,proto3" json:"password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9444,7 +9652,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9456,7 +9664,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9469,7 +9677,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -9516,7 +9724,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9528,7 +9736,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9541,7 +9749,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -9570,7 +9778,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9582,7 +9790,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9595,7 +9803,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -9663,7 +9871,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9675,7 +9883,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9688,7 +9896,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -9718,7 +9926,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9730,7 +9938,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9743,7 +9951,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -9814,7 +10022,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9826,7 +10034,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9839,7 +10047,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -9913,7 +10121,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9925,7 +10133,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9938,7 +10146,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -9987,7 +10195,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9999,7 +10207,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10012,7 +10220,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -10061,7 +10269,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10073,7 +10281,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10086,7 +10294,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -10126,7 +10334,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10138,7 +10346,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10151,7 +10359,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -10213,7 +10421,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10225,7 +10433,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10238,7 +10446,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 type Cluster struct {
@@ -10257,7 +10465,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10269,7 +10477,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10282,7 +10490,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Cluster) GetName() string {
@@ -10329,7 +10537,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10341,7 +10549,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10354,7 +10562,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 type Status struct {
@@ -10434,7 +10642,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10446,7 +10654,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10459,7 +10667,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Status) GetNode() string {
@@ -10773,7 +10981,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10785,7 +10993,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10798,7 +11006,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Capacity) GetName() string {
@@ -10843,7 +11051,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10855,7 +11063,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10868,7 +11076,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -10904,7 +11112,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10916,7 +11124,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10929,7 +11137,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Distance) GetNode() string {
@@ -10965,7 +11173,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10977,7 +11185,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10990,7 +11198,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -11045,7 +11253,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11057,7 +11265,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11070,7 +11278,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CA) GetId() string {
@@ -11121,7 +11329,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11133,7 +11341,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11146,7 +11354,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -11210,7 +11418,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11222,7 +11430,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11235,7 +11443,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *BackupRequest) GetReport() bool {
@@ -11259,7 +11467,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11271,7 +11479,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11284,7 +11492,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -11356,7 +11564,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11368,7 +11576,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11381,7 +11589,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -11412,7 +11620,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11424,7 +11632,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11437,7 +11645,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -11506,7 +11714,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11518,7 +11726,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11531,7 +11739,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -11550,7 +11758,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11562,7 +11770,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11575,7 +11783,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -11594,7 +11802,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11606,7 +11814,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11619,7 +11827,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -11638,7 +11846,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11650,7 +11858,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11663,7 +11871,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -11682,7 +11890,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11694,7 +11902,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11707,7 +11915,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -11726,7 +11934,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11738,7 +11946,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11751,7 +11959,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -11774,7 +11982,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11786,7 +11994,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11799,7 +12007,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -11856,7 +12064,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11868,7 +12076,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11881,7 +12089,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -11934,7 +12142,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11946,7 +12154,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11959,7 +12167,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -11978,7 +12186,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11990,7 +12198,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12003,7 +12211,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -12022,7 +12230,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12034,7 +12242,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12047,7 +12255,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -12066,7 +12274,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12078,7 +12286,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12091,7 +12299,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -12110,7 +12318,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12122,7 +12330,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12135,7 +12343,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -12154,7 +12362,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12166,7 +12374,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12179,7 +12387,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -12198,7 +12406,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12210,7 +12418,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12223,7 +12431,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -12242,7 +12450,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12254,7 +12462,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12267,7 +12475,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -12286,7 +12494,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12298,7 +12506,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12311,7 +12519,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -12330,7 +12538,7 @@ type GetLockResponse struct {
 
 func (x *GetLockResponse) Reset() {
 	*x = GetLockResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12342,7 +12550,7 @@ func (x *GetLockResponse) String() string {
 func (*GetLockResponse) ProtoMessage() {}
 
 func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12355,7 +12563,7 @@ func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLockResponse.ProtoReflect.Descriptor instead.
 func (*GetLockResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *GetLockResponse) GetLockInfo() *LockInfo {
@@ -12374,7 +12582,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12386,7 +12594,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12399,7 +12607,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -12418,7 +12626,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12430,7 +12638,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12443,7 +12651,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -12462,7 +12670,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12474,7 +12682,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12487,7 +12695,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -12506,7 +12714,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12518,7 +12726,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12531,7 +12739,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -12550,7 +12758,7 @@ type GetWaitGraphResponse struct {
 
 func (x *GetWaitGraphResponse) Reset() {
 	*x = GetWaitGraphResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12562,7 +12770,7 @@ func (x *GetWaitGraphResponse) String() string {
 func (*GetWaitGraphResponse) ProtoMessage() {}
 
 func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12575,7 +12783,7 @@ func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
@@ -12594,7 +12802,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12606,7 +12814,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12619,7 +12827,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -12638,7 +12846,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12650,7 +12858,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12663,7 +12871,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -12682,7 +12890,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12694,7 +12902,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12707,7 +12915,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -12726,7 +12934,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12738,7 +12946,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12751,7 +12959,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
@@ -12770,7 +12978,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12782,7 +12990,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12795,7 +13003,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -12814,7 +13022,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12826,7 +13034,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12839,7 +13047,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -12858,7 +13066,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12870,7 +13078,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12883,7 +13091,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -12902,7 +13110,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12914,7 +13122,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12927,7 +13135,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -12946,7 +13154,7 @@ type GetRoutesResponse struct {
 
 func (x *GetRoutesResponse) Reset() {
 	*x = GetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12958,7 +13166,7 @@ func (x *GetRoutesResponse) String() string {
 func (*GetRoutesResponse) ProtoMessage() {}
 
 func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12971,7 +13179,7 @@ func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *GetRoutesResponse) GetRoutes() *Routes {
@@ -12990,7 +13198,7 @@ type GetRangeResponse struct {
 
 func (x *GetRangeResponse) Reset() {
 	*x = GetRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13002,7 +13210,7 @@ func (x *GetRangeResponse) String() string {
 func (*GetRangeResponse) ProtoMessage() {}
 
 func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13015,7 +13223,7 @@ func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
 func (*GetRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *GetRangeResponse) GetRangeState() *RangeState {
@@ -13034,7 +13242,7 @@ type InitRoutesResponse struct {
 
 func (x *InitRoutesResponse) Reset() {
 	*x = InitRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13046,7 +13254,7 @@ func (x *InitRoutesResponse) String() string {
 func (*InitRoutesResponse) ProtoMessage() {}
 
 func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13059,7 +13267,7 @@ func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
 func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *InitRoutesResponse) GetDone() *Done {
@@ -13078,7 +13286,7 @@ type SetClustersResponse struct {
 
 func (x *SetClustersResponse) Reset() {
 	*x = SetClustersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13090,7 +13298,7 @@ func (x *SetClustersResponse) String() string {
 func (*SetClustersResponse) ProtoMessage() {}
 
 func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13103,7 +13311,7 @@ func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
 func (*SetClustersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *SetClustersResponse) GetDone() *Done {
@@ -13122,7 +13330,7 @@ type ActivateClusterResponse struct {
 
 func (x *ActivateClusterResponse) Reset() {
 	*x = ActivateClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13134,7 +13342,7 @@ func (x *ActivateClusterResponse) String() string {
 func (*ActivateClusterResponse) ProtoMessage() {}
 
 func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13147,7 +13355,7 @@ func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateClusterResponse.ProtoReflect.Descriptor instead.
 func (*ActivateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ActivateClusterResponse) GetDone() *Done {
@@ -13166,7 +13374,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13178,7 +13386,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13191,7 +13399,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -13210,7 +13418,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13222,7 +13430,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13235,7 +13443,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -13254,7 +13462,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13266,7 +13474,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13279,7 +13487,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -13298,7 +13506,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13310,7 +13518,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13323,7 +13531,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -13342,7 +13550,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13354,7 +13562,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13367,7 +13575,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -13386,7 +13594,7 @@ type AcceptRangeResponse struct {
 
 func (x *AcceptRangeResponse) Reset() {
 	*x = AcceptRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13398,7 +13606,7 @@ func (x *AcceptRangeResponse) String() string {
 func (*AcceptRangeResponse) ProtoMessage() {}
 
 func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13411,7 +13619,7 @@ func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRangeResponse.ProtoReflect.Descriptor instead.
 func (*AcceptRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *AcceptRangeResponse) GetDone() *Done {
@@ -13431,7 +13639,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13443,7 +13651,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13456,7 +13664,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -13478,7 +13686,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13490,7 +13698,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13503,7 +13711,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13532,7 +13740,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13544,7 +13752,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13557,7 +13765,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -13597,7 +13805,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13609,7 +13817,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13622,7 +13830,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -13692,7 +13900,7 @@ type RangeState struct {
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13704,7 +13912,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13717,7 +13925,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -13843,7 +14051,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13855,7 +14063,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13868,7 +14076,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -13901,7 +14109,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13913,7 +14121,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13926,7 +14134,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -13975,7 +14183,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13987,7 +14195,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14000,7 +14208,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -14034,7 +14242,7 @@ type ActivateCluster struct {
 
 func (x *ActivateCluster) Reset() {
 	*x = ActivateCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14046,7 +14254,7 @@ func (x *ActivateCluster) String() string {
 func (*ActivateCluster) ProtoMessage() {}
 
 func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14059,7 +14267,7 @@ func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateCluster.ProtoReflect.Descriptor instead.
 func (*ActivateCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ActivateCluster) GetHeader() *RequestHeader {
@@ -14101,7 +14309,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14113,7 +14321,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14126,7 +14334,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -14159,7 +14367,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14171,7 +14379,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14184,7 +14392,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -14232,7 +14440,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14244,7 +14452,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14257,7 +14465,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -14289,7 +14497,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14301,7 +14509,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14314,7 +14522,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -14358,7 +14566,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14370,7 +14578,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14383,7 +14591,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -14425,7 +14633,7 @@ type AcceptRange struct {
 
 func (x *AcceptRange) Reset() {
 	*x = AcceptRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14437,7 +14645,7 @@ func (x *AcceptRange) String() string {
 func (*AcceptRange) ProtoMessage() {}
 
 func (x *AcceptRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14450,7 +14658,7 @@ func (x *AcceptRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRange.ProtoReflect.Descriptor instead.
 func (*AcceptRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *AcceptRange) GetHeader() *RequestHeader {
@@ -14505,7 +14713,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14517,7 +14725,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14568,7 +14776,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14580,7 +14788,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14657,7 +14865,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14669,7 +14877,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14719,7 +14927,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14731,7 +14939,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14744,7 +14952,7 @@ func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Node.ProtoReflect.Descriptor instead.
 func (*Cluster_Node) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107, 0}
 }
 
 func (x *Cluster_Node) GetMember() *Member {
@@ -14782,7 +14990,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14794,7 +15002,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14807,7 +15015,7 @@ func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Finding.ProtoReflect.Descriptor instead.
 func (*Cluster_Finding) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105, 1}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107, 1}
 }
 
 func (x *Cluster_Finding) GetCritical() bool {
@@ -15508,11 +15716,12 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"lock_delay\x18\x06 \x01(\v2\x16.lockstep.v1.LockDelayR\tlockDelay\x12)\n" +
 	"\x05ahead\x18\a \x01(\v2\x13.lockstep.v1.WaiterR\x05ahead\x12\x16\n" +
-	"\x06nested\x18\b \x01(\bR\x06nested\"e\n" +
+	"\x06nested\x18\b \x01(\bR\x06nested\"\x9a\x01\n" +
 	"\x06GetACL\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x1f\n" +
 	"\vwith_hashes\x18\x02 \x01(\bR\n" +
-	"withHashes\"\xf9\x02\n" +
+	"withHashes\x123\n" +
+	"\x04find\x18\x03 \x01(\v2\x1f.lockstep.v1.RevokedCertificateR\x04find\"\xad\x03\n" +
 	"\x03ACL\x12-\n" +
 	"\x05rules\x18\x01 \x03(\v2\x17.lockstep.v1.AccessRuleR\x05rules\x12*\n" +
 	"\x06quotas\x18\x02 \x03(\v2\x12.lockstep.v1.QuotaR\x06quotas\x129\n" +
@@ -15522,7 +15731,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\boperator\x18\x06 \x01(\bR\boperator\x12)\n" +
 	"\x04info\x18\a \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12(\n" +
 	"\x05usage\x18n \x03(\v2\x12.lockstep.v1.UsageR\x05usage\x123\n" +
-	"\tpasswords\x18o \x03(\v2\x15.lockstep.v1.PasswordR\tpasswords\"\x88\x03\n" +
+	"\tpasswords\x18o \x03(\v2\x15.lockstep.v1.PasswordR\tpasswords\x122\n" +
+	"\x05nodes\x18p \x03(\v2\x1c.lockstep.v1.NodeCredentialsR\x05nodes\"\x88\x03\n" +
 	"\x05Usage\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\rR\bsessions\x12\x14\n" +
@@ -15579,11 +15789,28 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0epriority_below\x18\b \x01(\rR\rpriorityBelow\x12\x1a\n" +
 	"\blimiters\x18\t \x01(\rR\blimiters\x12\x12\n" +
 	"\x04runs\x18\n" +
-	" \x01(\rR\x04runs\"b\n" +
+	" \x01(\rR\x04runs\"~\n" +
 	"\x12RevokedCertificate\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x16\n" +
 	"\x06serial\x18\x02 \x01(\tR\x06serial\x12\x16\n" +
-	"\x06before\x18\x03 \x01(\x03R\x06before\"\xc6\x01\n" +
+	"\x06before\x18\x03 \x01(\x03R\x06before\x12\x1a\n" +
+	"\bpassword\x18\x04 \x01(\tR\bpassword\"\xd4\x01\n" +
+	"\x0fNodeCredentials\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1c\n" +
+	"\tresponded\x18\x02 \x01(\bR\tresponded\x12\x1f\n" +
+	"\vacl_version\x18\x03 \x01(\x04R\n" +
+	"aclVersion\x12\x15\n" +
+	"\x06now_ns\x18\x04 \x01(\x03R\x05nowNs\x129\n" +
+	"\vcredentials\x18\x05 \x03(\v2\x17.lockstep.v1.CredentialR\vcredentials\x12\x1c\n" +
+	"\ttruncated\x18\x06 \x01(\bR\ttruncated\"\xaa\x01\n" +
+	"\n" +
+	"Credential\x12\x1c\n" +
+	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x16\n" +
+	"\x06serial\x18\x02 \x01(\tR\x06serial\x12\x1a\n" +
+	"\bpassword\x18\x03 \x01(\tR\bpassword\x12\x16\n" +
+	"\x06issued\x18\x04 \x01(\x03R\x06issued\x12 \n" +
+	"\vconnections\x18\x05 \x01(\rR\vconnections\x12\x10\n" +
+	"\x03own\x18\x06 \x01(\bR\x03own\"\xc6\x01\n" +
 	"\bPassword\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x12\n" +
@@ -16039,7 +16266,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 180)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 182)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -16143,131 +16370,133 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*AccessRule)(nil),              // 99: lockstep.v1.AccessRule
 	(*Quota)(nil),                   // 100: lockstep.v1.Quota
 	(*RevokedCertificate)(nil),      // 101: lockstep.v1.RevokedCertificate
-	(*Password)(nil),                // 102: lockstep.v1.Password
-	(*SetACL)(nil),                  // 103: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 104: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 105: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 106: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 107: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 108: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 109: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 110: lockstep.v1.History
-	(*HistorySource)(nil),           // 111: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 112: lockstep.v1.HistoryGap
-	(*GetCluster)(nil),              // 113: lockstep.v1.GetCluster
-	(*Cluster)(nil),                 // 114: lockstep.v1.Cluster
-	(*GetStatus)(nil),               // 115: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 116: lockstep.v1.Status
-	(*Capacity)(nil),                // 117: lockstep.v1.Capacity
-	(*SplitBrain)(nil),              // 118: lockstep.v1.SplitBrain
-	(*Distance)(nil),                // 119: lockstep.v1.Distance
-	(*Certificates)(nil),            // 120: lockstep.v1.Certificates
-	(*CA)(nil),                      // 121: lockstep.v1.CA
-	(*ScheduledBackups)(nil),        // 122: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 123: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 124: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 125: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 126: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 127: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 128: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),      // 129: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 130: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),      // 131: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 132: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 133: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 134: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 135: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 136: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 137: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 138: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 139: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 140: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 141: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 142: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 143: lockstep.v1.ListRulesResponse
-	(*GetLockResponse)(nil),         // 144: lockstep.v1.GetLockResponse
-	(*ListLocksResponse)(nil),       // 145: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 146: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 147: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 148: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),    // 149: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),         // 150: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 151: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 152: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),      // 153: lockstep.v1.GetClusterResponse
-	(*ListMembersResponse)(nil),     // 154: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 155: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 156: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 157: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),       // 158: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),        // 159: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),      // 160: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),     // 161: lockstep.v1.SetClustersResponse
-	(*ActivateClusterResponse)(nil), // 162: lockstep.v1.ActivateClusterResponse
-	(*SetRoutesResponse)(nil),       // 163: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),          // 164: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),           // 165: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),      // 166: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),   // 167: lockstep.v1.TransferRangeResponse
-	(*AcceptRangeResponse)(nil),     // 168: lockstep.v1.AcceptRangeResponse
-	(*GetRoutes)(nil),               // 169: lockstep.v1.GetRoutes
-	(*Routes)(nil),                  // 170: lockstep.v1.Routes
-	(*Draining)(nil),                // 171: lockstep.v1.Draining
-	(*GetRange)(nil),                // 172: lockstep.v1.GetRange
-	(*RangeState)(nil),              // 173: lockstep.v1.RangeState
-	(*InitRoutes)(nil),              // 174: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),             // 175: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),               // 176: lockstep.v1.SetRoutes
-	(*ActivateCluster)(nil),         // 177: lockstep.v1.ActivateCluster
-	(*Spread)(nil),                  // 178: lockstep.v1.Spread
-	(*Drain)(nil),                   // 179: lockstep.v1.Drain
-	(*Drained)(nil),                 // 180: lockstep.v1.Drained
-	(*CopyValues)(nil),              // 181: lockstep.v1.CopyValues
-	(*TransferRange)(nil),           // 182: lockstep.v1.TransferRange
-	(*AcceptRange)(nil),             // 183: lockstep.v1.AcceptRange
-	(*OpenSession_Outer)(nil),       // 184: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 185: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 186: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 187: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),         // 188: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                  // 189: lockstep.v1.Member
-	(*Problem)(nil),                 // 190: lockstep.v1.Problem
-	(*TakePermits)(nil),             // 191: lockstep.v1.TakePermits
-	(*ResetLimiter)(nil),            // 192: lockstep.v1.ResetLimiter
-	(*GetRun)(nil),                  // 193: lockstep.v1.GetRun
-	(*StartRun)(nil),                // 194: lockstep.v1.StartRun
-	(*FinishRun)(nil),               // 195: lockstep.v1.FinishRun
-	(*ListRuns)(nil),                // 196: lockstep.v1.ListRuns
-	(*DeleteRun)(nil),               // 197: lockstep.v1.DeleteRun
-	(*Rejection)(nil),               // 198: lockstep.v1.Rejection
-	(*RateDecision)(nil),            // 199: lockstep.v1.RateDecision
-	(*GetRunResponse)(nil),          // 200: lockstep.v1.GetRunResponse
-	(*StartRunResponse)(nil),        // 201: lockstep.v1.StartRunResponse
-	(*FinishRunResponse)(nil),       // 202: lockstep.v1.FinishRunResponse
-	(*ListRunsResponse)(nil),        // 203: lockstep.v1.ListRunsResponse
-	(*Position)(nil),                // 204: lockstep.v1.Position
-	(Mode)(0),                       // 205: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 206: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 207: lockstep.v1.Grant
-	(KeyAction)(0),                  // 208: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 209: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 210: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 211: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),              // 212: lockstep.v1.RouteTable
-	(*Event)(nil),                   // 213: lockstep.v1.Event
-	(*Consistency)(nil),             // 214: lockstep.v1.Consistency
-	(*Lock)(nil),                    // 215: lockstep.v1.Lock
-	(*ReadInfo)(nil),                // 216: lockstep.v1.ReadInfo
-	(Policy)(0),                     // 217: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 218: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 219: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 220: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 221: lockstep.v1.LockDelay
-	(*Attempts)(nil),                // 222: lockstep.v1.Attempts
-	(*Range)(nil),                   // 223: lockstep.v1.Range
-	(RecordKind)(0),                 // 224: lockstep.v1.RecordKind
-	(*CopiedValue)(nil),             // 225: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),        // 226: lockstep.v1.FederatedCluster
+	(*NodeCredentials)(nil),         // 102: lockstep.v1.NodeCredentials
+	(*Credential)(nil),              // 103: lockstep.v1.Credential
+	(*Password)(nil),                // 104: lockstep.v1.Password
+	(*SetACL)(nil),                  // 105: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 106: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 107: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 108: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 109: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 110: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 111: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 112: lockstep.v1.History
+	(*HistorySource)(nil),           // 113: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 114: lockstep.v1.HistoryGap
+	(*GetCluster)(nil),              // 115: lockstep.v1.GetCluster
+	(*Cluster)(nil),                 // 116: lockstep.v1.Cluster
+	(*GetStatus)(nil),               // 117: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 118: lockstep.v1.Status
+	(*Capacity)(nil),                // 119: lockstep.v1.Capacity
+	(*SplitBrain)(nil),              // 120: lockstep.v1.SplitBrain
+	(*Distance)(nil),                // 121: lockstep.v1.Distance
+	(*Certificates)(nil),            // 122: lockstep.v1.Certificates
+	(*CA)(nil),                      // 123: lockstep.v1.CA
+	(*ScheduledBackups)(nil),        // 124: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 125: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 126: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 127: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 128: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 129: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 130: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),      // 131: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 132: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),      // 133: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 134: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 135: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 136: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 137: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 138: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 139: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 140: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 141: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 142: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 143: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 144: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 145: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),         // 146: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),       // 147: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 148: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),   // 149: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),   // 150: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),    // 151: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),         // 152: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 153: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 154: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),      // 155: lockstep.v1.GetClusterResponse
+	(*ListMembersResponse)(nil),     // 156: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 157: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 158: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 159: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),       // 160: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),        // 161: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),      // 162: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),     // 163: lockstep.v1.SetClustersResponse
+	(*ActivateClusterResponse)(nil), // 164: lockstep.v1.ActivateClusterResponse
+	(*SetRoutesResponse)(nil),       // 165: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),          // 166: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),           // 167: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),      // 168: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),   // 169: lockstep.v1.TransferRangeResponse
+	(*AcceptRangeResponse)(nil),     // 170: lockstep.v1.AcceptRangeResponse
+	(*GetRoutes)(nil),               // 171: lockstep.v1.GetRoutes
+	(*Routes)(nil),                  // 172: lockstep.v1.Routes
+	(*Draining)(nil),                // 173: lockstep.v1.Draining
+	(*GetRange)(nil),                // 174: lockstep.v1.GetRange
+	(*RangeState)(nil),              // 175: lockstep.v1.RangeState
+	(*InitRoutes)(nil),              // 176: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),             // 177: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),               // 178: lockstep.v1.SetRoutes
+	(*ActivateCluster)(nil),         // 179: lockstep.v1.ActivateCluster
+	(*Spread)(nil),                  // 180: lockstep.v1.Spread
+	(*Drain)(nil),                   // 181: lockstep.v1.Drain
+	(*Drained)(nil),                 // 182: lockstep.v1.Drained
+	(*CopyValues)(nil),              // 183: lockstep.v1.CopyValues
+	(*TransferRange)(nil),           // 184: lockstep.v1.TransferRange
+	(*AcceptRange)(nil),             // 185: lockstep.v1.AcceptRange
+	(*OpenSession_Outer)(nil),       // 186: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 187: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 188: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 189: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),         // 190: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                  // 191: lockstep.v1.Member
+	(*Problem)(nil),                 // 192: lockstep.v1.Problem
+	(*TakePermits)(nil),             // 193: lockstep.v1.TakePermits
+	(*ResetLimiter)(nil),            // 194: lockstep.v1.ResetLimiter
+	(*GetRun)(nil),                  // 195: lockstep.v1.GetRun
+	(*StartRun)(nil),                // 196: lockstep.v1.StartRun
+	(*FinishRun)(nil),               // 197: lockstep.v1.FinishRun
+	(*ListRuns)(nil),                // 198: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),               // 199: lockstep.v1.DeleteRun
+	(*Rejection)(nil),               // 200: lockstep.v1.Rejection
+	(*RateDecision)(nil),            // 201: lockstep.v1.RateDecision
+	(*GetRunResponse)(nil),          // 202: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),        // 203: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),       // 204: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),        // 205: lockstep.v1.ListRunsResponse
+	(*Position)(nil),                // 206: lockstep.v1.Position
+	(Mode)(0),                       // 207: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 208: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 209: lockstep.v1.Grant
+	(KeyAction)(0),                  // 210: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 211: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 212: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 213: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),              // 214: lockstep.v1.RouteTable
+	(*Event)(nil),                   // 215: lockstep.v1.Event
+	(*Consistency)(nil),             // 216: lockstep.v1.Consistency
+	(*Lock)(nil),                    // 217: lockstep.v1.Lock
+	(*ReadInfo)(nil),                // 218: lockstep.v1.ReadInfo
+	(Policy)(0),                     // 219: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 220: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 221: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 222: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 223: lockstep.v1.LockDelay
+	(*Attempts)(nil),                // 224: lockstep.v1.Attempts
+	(*Range)(nil),                   // 225: lockstep.v1.Range
+	(RecordKind)(0),                 // 226: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),             // 227: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),        // 228: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -16275,9 +16504,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	189, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	189, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	190, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	191, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	191, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	192, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -16290,7 +16519,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	70,  // 17: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
 	73,  // 18: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
 	76,  // 19: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	115, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	117, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	28,  // 21: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	29,  // 22: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
 	68,  // 23: lockstep.v1.ClientFrame.get_lock:type_name -> lockstep.v1.GetLock
@@ -16303,11 +16532,11 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	43,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
 	45,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
 	53,  // 32: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	104, // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	105, // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	113, // 35: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
-	108, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	103, // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	106, // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	107, // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	115, // 35: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
+	110, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	105, // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
 	93,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
 	96,  // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
 	30,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
@@ -16316,26 +16545,26 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	33,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	34,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	38,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	169, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	172, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	174, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	175, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	176, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	177, // 51: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
-	178, // 52: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	179, // 53: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	181, // 54: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	182, // 55: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	183, // 56: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
-	191, // 57: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
-	192, // 58: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
-	193, // 59: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
-	194, // 60: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
-	195, // 61: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
-	196, // 62: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
-	197, // 63: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
-	190, // 64: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	198, // 65: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	171, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	174, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	176, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	177, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	178, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	179, // 51: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
+	180, // 52: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	181, // 53: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	183, // 54: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	184, // 55: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	185, // 56: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
+	193, // 57: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
+	194, // 58: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
+	195, // 59: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
+	196, // 60: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
+	197, // 61: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
+	198, // 62: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
+	199, // 63: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
+	192, // 64: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	200, // 65: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
 	18,  // 66: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	20,  // 67: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	22,  // 68: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
@@ -16348,7 +16577,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	72,  // 75: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
 	75,  // 76: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
 	77,  // 77: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	116, // 78: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	118, // 78: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
 	69,  // 79: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
 	67,  // 80: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
 	80,  // 81: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
@@ -16358,349 +16587,352 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	42,  // 85: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
 	44,  // 86: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
 	55,  // 87: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	106, // 88: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	114, // 89: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	110, // 90: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	108, // 88: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	116, // 89: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	112, // 90: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
 	94,  // 91: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
 	97,  // 92: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
 	40,  // 93: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
 	36,  // 94: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
 	39,  // 95: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	170, // 96: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	173, // 97: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	180, // 98: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	199, // 99: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
-	200, // 100: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
-	201, // 101: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
-	202, // 102: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
-	203, // 103: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
-	204, // 104: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	184, // 105: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	204, // 106: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	204, // 107: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	172, // 96: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	175, // 97: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	182, // 98: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	201, // 99: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
+	202, // 100: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
+	203, // 101: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
+	204, // 102: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
+	205, // 103: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
+	206, // 104: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	186, // 105: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	206, // 106: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	206, // 107: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
 	16,  // 108: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	204, // 109: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	206, // 109: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	16,  // 110: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	205, // 111: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	206, // 112: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	207, // 113: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	207, // 114: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	204, // 115: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	204, // 116: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	207, // 111: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	208, // 112: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	209, // 113: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	209, // 114: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	206, // 115: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	206, // 116: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	16,  // 117: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	204, // 118: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	206, // 118: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
 	16,  // 119: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	205, // 120: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	207, // 120: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	16,  // 121: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	205, // 122: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	206, // 123: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	207, // 122: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	208, // 123: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
 	35,  // 124: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	208, // 125: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	210, // 125: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
 	37,  // 126: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	204, // 127: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	207, // 128: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	207, // 129: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	204, // 130: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	206, // 127: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	209, // 128: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	209, // 129: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	206, // 130: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
 	16,  // 131: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	204, // 132: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	206, // 132: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	16,  // 133: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	204, // 134: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	206, // 134: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
 	16,  // 135: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
 	16,  // 136: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 137: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	207, // 138: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	207, // 139: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	204, // 140: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	209, // 141: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	209, // 138: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	209, // 139: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	206, // 140: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	211, // 141: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
 	50,  // 142: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	210, // 143: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	211, // 144: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	204, // 145: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	212, // 143: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	213, // 144: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	206, // 145: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
 	15,  // 146: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	207, // 147: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	207, // 148: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	204, // 149: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	209, // 147: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	209, // 148: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	206, // 149: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
 	54,  // 150: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
 	56,  // 151: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
 	3,   // 152: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	204, // 153: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	206, // 153: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
 	59,  // 154: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
 	61,  // 155: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
 	58,  // 156: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	204, // 157: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	206, // 157: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
 	59,  // 158: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
 	64,  // 159: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
 	72,  // 160: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
 	65,  // 161: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
 	66,  // 162: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
 	63,  // 163: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	190, // 164: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	204, // 165: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	212, // 166: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	213, // 167: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	204, // 168: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	192, // 164: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	206, // 165: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	214, // 166: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	215, // 167: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	206, // 168: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
 	4,   // 169: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	204, // 170: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	213, // 171: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	214, // 172: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	215, // 173: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	216, // 174: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
-	214, // 175: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	206, // 170: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	215, // 171: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	216, // 172: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	217, // 173: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	218, // 174: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
+	216, // 175: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
 	71,  // 176: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
 	5,   // 177: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	215, // 178: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	216, // 179: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	209, // 180: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	214, // 181: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	217, // 178: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	218, // 179: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	211, // 180: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	216, // 181: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
 	74,  // 182: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
 	6,   // 183: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	209, // 184: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	216, // 185: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	214, // 186: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	210, // 187: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	216, // 188: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	211, // 184: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	218, // 185: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	216, // 186: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	212, // 187: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	218, // 188: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
 	16,  // 189: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	217, // 190: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	218, // 191: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	214, // 192: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	219, // 193: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	216, // 194: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	214, // 195: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	220, // 196: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	216, // 197: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	214, // 198: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	219, // 190: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	220, // 191: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	216, // 192: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	221, // 193: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	218, // 194: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	216, // 195: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	222, // 196: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	218, // 197: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	216, // 198: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
 	85,  // 199: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	209, // 200: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	216, // 201: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	207, // 202: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	221, // 203: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	211, // 200: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	218, // 201: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	209, // 202: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	223, // 203: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
 	86,  // 204: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	222, // 205: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	210, // 206: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	224, // 205: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	212, // 206: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
 	85,  // 207: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	214, // 208: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	215, // 209: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	219, // 210: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	216, // 208: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	217, // 209: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	221, // 210: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
 	91,  // 211: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	209, // 212: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	216, // 213: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	211, // 212: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	218, // 213: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
 	89,  // 214: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	185, // 215: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	186, // 216: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	187, // 215: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	188, // 216: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
 	90,  // 217: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	210, // 218: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	212, // 218: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
 	92,  // 219: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	205, // 220: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	207, // 221: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	221, // 222: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	210, // 223: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
-	214, // 224: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	99,  // 225: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	100, // 226: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	101, // 227: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	216, // 228: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	95,  // 229: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	102, // 230: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	214, // 231: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	98,  // 232: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	98,  // 233: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	216, // 234: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 235: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 236: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	94,  // 237: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	102, // 238: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 239: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	107, // 240: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	189, // 241: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	109, // 242: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	109, // 243: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	112, // 244: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	111, // 245: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	109, // 246: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	109, // 247: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	187, // 248: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	188, // 249: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	189, // 250: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	189, // 251: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	204, // 252: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	122, // 253: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	120, // 254: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	119, // 255: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	118, // 256: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	117, // 257: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
-	121, // 258: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	190, // 259: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 260: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 261: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 262: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 263: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 264: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 265: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 266: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 267: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 268: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 269: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 270: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 271: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 272: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 273: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 274: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 275: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 276: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 277: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 278: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 279: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	22,  // 280: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 281: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 282: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	72,  // 283: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 284: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 285: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	82,  // 286: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 287: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	88,  // 288: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	110, // 289: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	116, // 290: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	114, // 291: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	106, // 292: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	106, // 293: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	94,  // 294: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 295: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	170, // 296: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	173, // 297: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 298: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 299: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 300: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
-	22,  // 301: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 302: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	180, // 303: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 304: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 305: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	22,  // 306: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
-	214, // 307: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	212, // 308: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	171, // 309: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	223, // 310: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	223, // 311: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	224, // 312: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
-	215, // 313: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	225, // 314: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 315: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 316: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	226, // 317: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	226, // 318: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 319: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	212, // 320: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 321: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
-	212, // 322: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
-	16,  // 323: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 324: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	223, // 325: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	204, // 326: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 327: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	223, // 328: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	225, // 329: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 330: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 331: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
-	223, // 332: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
-	207, // 333: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	189, // 334: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	116, // 335: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 336: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 337: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 338: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 339: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 340: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	73,  // 341: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	125, // 342: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 343: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 344: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 345: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 346: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 347: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 348: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 349: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 350: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 351: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	78,  // 352: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 353: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	68,  // 354: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	70,  // 355: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 356: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 357: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	81,  // 358: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 359: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	87,  // 360: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	108, // 361: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 362: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	115, // 363: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	113, // 364: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	104, // 365: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	105, // 366: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 367: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	103, // 368: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	169, // 369: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	172, // 370: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	174, // 371: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	175, // 372: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	177, // 373: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
-	176, // 374: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	178, // 375: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	179, // 376: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	181, // 377: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	182, // 378: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	183, // 379: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
-	123, // 380: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	127, // 381: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	128, // 382: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	129, // 383: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	130, // 384: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	131, // 385: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	132, // 386: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	126, // 387: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	133, // 388: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	134, // 389: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	135, // 390: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	136, // 391: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	137, // 392: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	138, // 393: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	139, // 394: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	140, // 395: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	141, // 396: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	142, // 397: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	143, // 398: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	144, // 399: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	145, // 400: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	146, // 401: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	147, // 402: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	148, // 403: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	149, // 404: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	150, // 405: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	151, // 406: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 407: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	152, // 408: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	153, // 409: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	154, // 410: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	155, // 411: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	156, // 412: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	157, // 413: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	158, // 414: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	159, // 415: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	160, // 416: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	161, // 417: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	162, // 418: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
-	163, // 419: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	164, // 420: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	165, // 421: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	166, // 422: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	167, // 423: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	168, // 424: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
-	124, // 425: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	381, // [381:426] is the sub-list for method output_type
-	336, // [336:381] is the sub-list for method input_type
-	336, // [336:336] is the sub-list for extension type_name
-	336, // [336:336] is the sub-list for extension extendee
-	0,   // [0:336] is the sub-list for field type_name
+	207, // 220: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	209, // 221: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	223, // 222: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	212, // 223: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	216, // 224: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	101, // 225: lockstep.v1.GetACL.find:type_name -> lockstep.v1.RevokedCertificate
+	99,  // 226: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	100, // 227: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	101, // 228: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	218, // 229: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	95,  // 230: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	104, // 231: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	102, // 232: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
+	216, // 233: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	98,  // 234: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	98,  // 235: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	218, // 236: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 237: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	103, // 238: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
+	16,  // 239: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	94,  // 240: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	104, // 241: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 242: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	109, // 243: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	191, // 244: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	111, // 245: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	111, // 246: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	114, // 247: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	113, // 248: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	111, // 249: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	111, // 250: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	189, // 251: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	190, // 252: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	191, // 253: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	191, // 254: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	206, // 255: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	124, // 256: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	122, // 257: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	121, // 258: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	120, // 259: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	119, // 260: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	123, // 261: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	192, // 262: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 263: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 264: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 265: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 266: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 267: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 268: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 269: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 270: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 271: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 272: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 273: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 274: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 275: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 276: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 277: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 278: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 279: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 280: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 281: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 282: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 283: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 284: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 285: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	72,  // 286: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 287: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 288: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	82,  // 289: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 290: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 291: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	112, // 292: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	118, // 293: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	116, // 294: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	108, // 295: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	108, // 296: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 297: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 298: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	172, // 299: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	175, // 300: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 301: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 302: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 303: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
+	22,  // 304: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 305: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	182, // 306: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 307: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 308: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 309: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
+	216, // 310: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	214, // 311: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	173, // 312: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	225, // 313: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	225, // 314: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	226, // 315: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	217, // 316: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	227, // 317: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 318: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 319: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	228, // 320: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	228, // 321: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 322: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	214, // 323: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 324: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
+	214, // 325: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
+	16,  // 326: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 327: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	225, // 328: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	206, // 329: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 330: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	225, // 331: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	227, // 332: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 333: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 334: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
+	225, // 335: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
+	209, // 336: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	191, // 337: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	118, // 338: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 339: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 340: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 341: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 342: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 343: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 344: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	127, // 345: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 346: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 347: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 348: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 349: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 350: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 351: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 352: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 353: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 354: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	78,  // 355: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 356: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	68,  // 357: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	70,  // 358: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 359: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 360: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	81,  // 361: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 362: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 363: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	110, // 364: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 365: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	117, // 366: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	115, // 367: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	106, // 368: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	107, // 369: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 370: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	105, // 371: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	171, // 372: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	174, // 373: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	176, // 374: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	177, // 375: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	179, // 376: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
+	178, // 377: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	180, // 378: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	181, // 379: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	183, // 380: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	184, // 381: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	185, // 382: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
+	125, // 383: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	129, // 384: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	130, // 385: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	131, // 386: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	132, // 387: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	133, // 388: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	134, // 389: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	128, // 390: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	135, // 391: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	136, // 392: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	137, // 393: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	138, // 394: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	139, // 395: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	140, // 396: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	141, // 397: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	142, // 398: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	143, // 399: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	144, // 400: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	145, // 401: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	146, // 402: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	147, // 403: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	148, // 404: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	149, // 405: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	150, // 406: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	151, // 407: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	152, // 408: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	153, // 409: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 410: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	154, // 411: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	155, // 412: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	156, // 413: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	157, // 414: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	158, // 415: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	159, // 416: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	160, // 417: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	161, // 418: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	162, // 419: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	163, // 420: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	164, // 421: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
+	165, // 422: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	166, // 423: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	167, // 424: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	168, // 425: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	169, // 426: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	170, // 427: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
+	126, // 428: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	384, // [384:429] is the sub-list for method output_type
+	339, // [339:384] is the sub-list for method input_type
+	339, // [339:339] is the sub-list for extension type_name
+	339, // [339:339] is the sub-list for extension extendee
+	0,   // [0:339] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -16826,22 +17058,22 @@ func file_lockstep_v1_client_proto_init() {
 		(*WatchFrame_Unconfirmed)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[107].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[115].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[109].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[117].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[117].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[119].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Response)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[124].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[126].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[125].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[127].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -16851,7 +17083,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   180,
+			NumMessages:   182,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

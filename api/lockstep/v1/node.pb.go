@@ -34,6 +34,7 @@ type PeerRequest struct {
 	//	*PeerRequest_ReadIndex
 	//	*PeerRequest_View
 	//	*PeerRequest_Status
+	//	*PeerRequest_FindCredentials
 	//	*PeerRequest_History
 	//	*PeerRequest_Abilities
 	Body          isPeerRequest_Body `protobuf_oneof:"body"`
@@ -121,6 +122,15 @@ func (x *PeerRequest) GetStatus() *GetStatus {
 	return nil
 }
 
+func (x *PeerRequest) GetFindCredentials() *RevokedCertificate {
+	if x != nil {
+		if x, ok := x.Body.(*PeerRequest_FindCredentials); ok {
+			return x.FindCredentials
+		}
+	}
+	return nil
+}
+
 func (x *PeerRequest) GetHistory() *ListHistory {
 	if x != nil {
 		if x, ok := x.Body.(*PeerRequest_History); ok {
@@ -159,6 +169,10 @@ type PeerRequest_Status struct {
 	Status *GetStatus `protobuf:"bytes,6,opt,name=status,proto3,oneof"`
 }
 
+type PeerRequest_FindCredentials struct {
+	FindCredentials *RevokedCertificate `protobuf:"bytes,71,opt,name=find_credentials,json=findCredentials,proto3,oneof"`
+}
+
 type PeerRequest_History struct {
 	History *ListHistory `protobuf:"bytes,85,opt,name=history,proto3,oneof"`
 }
@@ -175,6 +189,8 @@ func (*PeerRequest_View) isPeerRequest_Body() {}
 
 func (*PeerRequest_Status) isPeerRequest_Body() {}
 
+func (*PeerRequest_FindCredentials) isPeerRequest_Body() {}
+
 func (*PeerRequest_History) isPeerRequest_Body() {}
 
 func (*PeerRequest_Abilities) isPeerRequest_Body() {}
@@ -189,6 +205,7 @@ type PeerReply struct {
 	//	*PeerReply_Problem
 	//	*PeerReply_View
 	//	*PeerReply_Status
+	//	*PeerReply_Credentials
 	//	*PeerReply_History
 	//	*PeerReply_Abilities
 	Body          isPeerReply_Body `protobuf_oneof:"body"`
@@ -285,6 +302,15 @@ func (x *PeerReply) GetStatus() *Status {
 	return nil
 }
 
+func (x *PeerReply) GetCredentials() *NodeCredentials {
+	if x != nil {
+		if x, ok := x.Body.(*PeerReply_Credentials); ok {
+			return x.Credentials
+		}
+	}
+	return nil
+}
+
 func (x *PeerReply) GetHistory() *History {
 	if x != nil {
 		if x, ok := x.Body.(*PeerReply_History); ok {
@@ -327,6 +353,10 @@ type PeerReply_Status struct {
 	Status *Status `protobuf:"bytes,6,opt,name=status,proto3,oneof"`
 }
 
+type PeerReply_Credentials struct {
+	Credentials *NodeCredentials `protobuf:"bytes,71,opt,name=credentials,proto3,oneof"`
+}
+
 type PeerReply_History struct {
 	History *History `protobuf:"bytes,85,opt,name=history,proto3,oneof"`
 }
@@ -344,6 +374,8 @@ func (*PeerReply_Problem) isPeerReply_Body() {}
 func (*PeerReply_View) isPeerReply_Body() {}
 
 func (*PeerReply_Status) isPeerReply_Body() {}
+
+func (*PeerReply_Credentials) isPeerReply_Body() {}
 
 func (*PeerReply_History) isPeerReply_Body() {}
 
@@ -876,17 +908,18 @@ var File_lockstep_v1_node_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/node.proto\x12\vlockstep.v1\x1a\x18lockstep/v1/client.proto\x1a\x16lockstep/v1/lock.proto\"\xf5\x02\n" +
+	"\x16lockstep/v1/node.proto\x12\vlockstep.v1\x1a\x18lockstep/v1/client.proto\x1a\x16lockstep/v1/lock.proto\"\xc3\x03\n" +
 	"\vPeerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x127\n" +
 	"\aconfirm\x18\x02 \x01(\v2\x1b.lockstep.v1.ConfirmRequestH\x00R\aconfirm\x12>\n" +
 	"\n" +
 	"read_index\x18\x03 \x01(\v2\x1d.lockstep.v1.ReadIndexRequestH\x00R\treadIndex\x12.\n" +
 	"\x04view\x18\x04 \x01(\v2\x18.lockstep.v1.ViewRequestH\x00R\x04view\x120\n" +
-	"\x06status\x18\x06 \x01(\v2\x16.lockstep.v1.GetStatusH\x00R\x06status\x124\n" +
+	"\x06status\x18\x06 \x01(\v2\x16.lockstep.v1.GetStatusH\x00R\x06status\x12L\n" +
+	"\x10find_credentials\x18G \x01(\v2\x1f.lockstep.v1.RevokedCertificateH\x00R\x0ffindCredentials\x124\n" +
 	"\ahistory\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\ahistory\x12=\n" +
 	"\tabilities\x18F \x01(\v2\x1d.lockstep.v1.AbilitiesRequestH\x00R\tabilitiesB\x06\n" +
-	"\x04body\"\x96\x03\n" +
+	"\x04body\"\xd8\x03\n" +
 	"\tPeerReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x125\n" +
 	"\aconfirm\x18\x02 \x01(\v2\x19.lockstep.v1.ConfirmReplyH\x00R\aconfirm\x12<\n" +
@@ -894,7 +927,8 @@ const file_lockstep_v1_node_proto_rawDesc = "" +
 	"read_index\x18\x03 \x01(\v2\x1b.lockstep.v1.ReadIndexReplyH\x00R\treadIndex\x120\n" +
 	"\aproblem\x18\x04 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblem\x12,\n" +
 	"\x04view\x18\x05 \x01(\v2\x16.lockstep.v1.ViewReplyH\x00R\x04view\x12-\n" +
-	"\x06status\x18\x06 \x01(\v2\x13.lockstep.v1.StatusH\x00R\x06status\x120\n" +
+	"\x06status\x18\x06 \x01(\v2\x13.lockstep.v1.StatusH\x00R\x06status\x12@\n" +
+	"\vcredentials\x18G \x01(\v2\x1c.lockstep.v1.NodeCredentialsH\x00R\vcredentials\x120\n" +
 	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12;\n" +
 	"\tabilities\x18F \x01(\v2\x1b.lockstep.v1.AbilitiesReplyH\x00R\tabilitiesB\x06\n" +
 	"\x04body\":\n" +
@@ -942,47 +976,51 @@ func file_lockstep_v1_node_proto_rawDescGZIP() []byte {
 
 var file_lockstep_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_lockstep_v1_node_proto_goTypes = []any{
-	(*PeerRequest)(nil),      // 0: lockstep.v1.PeerRequest
-	(*PeerReply)(nil),        // 1: lockstep.v1.PeerReply
-	(*ConfirmRequest)(nil),   // 2: lockstep.v1.ConfirmRequest
-	(*ConfirmReply)(nil),     // 3: lockstep.v1.ConfirmReply
-	(*ReadIndexRequest)(nil), // 4: lockstep.v1.ReadIndexRequest
-	(*ReadIndexReply)(nil),   // 5: lockstep.v1.ReadIndexReply
-	(*AbilitiesRequest)(nil), // 6: lockstep.v1.AbilitiesRequest
-	(*AbilitiesReply)(nil),   // 7: lockstep.v1.AbilitiesReply
-	(*Digests)(nil),          // 8: lockstep.v1.Digests
-	(*Digest)(nil),           // 9: lockstep.v1.Digest
-	(*ViewRequest)(nil),      // 10: lockstep.v1.ViewRequest
-	(*ViewReply)(nil),        // 11: lockstep.v1.ViewReply
-	(*GetStatus)(nil),        // 12: lockstep.v1.GetStatus
-	(*ListHistory)(nil),      // 13: lockstep.v1.ListHistory
-	(*Problem)(nil),          // 14: lockstep.v1.Problem
-	(*Status)(nil),           // 15: lockstep.v1.Status
-	(*History)(nil),          // 16: lockstep.v1.History
-	(*Certificates)(nil),     // 17: lockstep.v1.Certificates
+	(*PeerRequest)(nil),        // 0: lockstep.v1.PeerRequest
+	(*PeerReply)(nil),          // 1: lockstep.v1.PeerReply
+	(*ConfirmRequest)(nil),     // 2: lockstep.v1.ConfirmRequest
+	(*ConfirmReply)(nil),       // 3: lockstep.v1.ConfirmReply
+	(*ReadIndexRequest)(nil),   // 4: lockstep.v1.ReadIndexRequest
+	(*ReadIndexReply)(nil),     // 5: lockstep.v1.ReadIndexReply
+	(*AbilitiesRequest)(nil),   // 6: lockstep.v1.AbilitiesRequest
+	(*AbilitiesReply)(nil),     // 7: lockstep.v1.AbilitiesReply
+	(*Digests)(nil),            // 8: lockstep.v1.Digests
+	(*Digest)(nil),             // 9: lockstep.v1.Digest
+	(*ViewRequest)(nil),        // 10: lockstep.v1.ViewRequest
+	(*ViewReply)(nil),          // 11: lockstep.v1.ViewReply
+	(*GetStatus)(nil),          // 12: lockstep.v1.GetStatus
+	(*RevokedCertificate)(nil), // 13: lockstep.v1.RevokedCertificate
+	(*ListHistory)(nil),        // 14: lockstep.v1.ListHistory
+	(*Problem)(nil),            // 15: lockstep.v1.Problem
+	(*Status)(nil),             // 16: lockstep.v1.Status
+	(*NodeCredentials)(nil),    // 17: lockstep.v1.NodeCredentials
+	(*History)(nil),            // 18: lockstep.v1.History
+	(*Certificates)(nil),       // 19: lockstep.v1.Certificates
 }
 var file_lockstep_v1_node_proto_depIdxs = []int32{
 	2,  // 0: lockstep.v1.PeerRequest.confirm:type_name -> lockstep.v1.ConfirmRequest
 	4,  // 1: lockstep.v1.PeerRequest.read_index:type_name -> lockstep.v1.ReadIndexRequest
 	10, // 2: lockstep.v1.PeerRequest.view:type_name -> lockstep.v1.ViewRequest
 	12, // 3: lockstep.v1.PeerRequest.status:type_name -> lockstep.v1.GetStatus
-	13, // 4: lockstep.v1.PeerRequest.history:type_name -> lockstep.v1.ListHistory
-	6,  // 5: lockstep.v1.PeerRequest.abilities:type_name -> lockstep.v1.AbilitiesRequest
-	3,  // 6: lockstep.v1.PeerReply.confirm:type_name -> lockstep.v1.ConfirmReply
-	5,  // 7: lockstep.v1.PeerReply.read_index:type_name -> lockstep.v1.ReadIndexReply
-	14, // 8: lockstep.v1.PeerReply.problem:type_name -> lockstep.v1.Problem
-	11, // 9: lockstep.v1.PeerReply.view:type_name -> lockstep.v1.ViewReply
-	15, // 10: lockstep.v1.PeerReply.status:type_name -> lockstep.v1.Status
-	16, // 11: lockstep.v1.PeerReply.history:type_name -> lockstep.v1.History
-	7,  // 12: lockstep.v1.PeerReply.abilities:type_name -> lockstep.v1.AbilitiesReply
-	17, // 13: lockstep.v1.AbilitiesReply.certificates:type_name -> lockstep.v1.Certificates
-	8,  // 14: lockstep.v1.AbilitiesReply.digests:type_name -> lockstep.v1.Digests
-	9,  // 15: lockstep.v1.Digests.digests:type_name -> lockstep.v1.Digest
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	13, // 4: lockstep.v1.PeerRequest.find_credentials:type_name -> lockstep.v1.RevokedCertificate
+	14, // 5: lockstep.v1.PeerRequest.history:type_name -> lockstep.v1.ListHistory
+	6,  // 6: lockstep.v1.PeerRequest.abilities:type_name -> lockstep.v1.AbilitiesRequest
+	3,  // 7: lockstep.v1.PeerReply.confirm:type_name -> lockstep.v1.ConfirmReply
+	5,  // 8: lockstep.v1.PeerReply.read_index:type_name -> lockstep.v1.ReadIndexReply
+	15, // 9: lockstep.v1.PeerReply.problem:type_name -> lockstep.v1.Problem
+	11, // 10: lockstep.v1.PeerReply.view:type_name -> lockstep.v1.ViewReply
+	16, // 11: lockstep.v1.PeerReply.status:type_name -> lockstep.v1.Status
+	17, // 12: lockstep.v1.PeerReply.credentials:type_name -> lockstep.v1.NodeCredentials
+	18, // 13: lockstep.v1.PeerReply.history:type_name -> lockstep.v1.History
+	7,  // 14: lockstep.v1.PeerReply.abilities:type_name -> lockstep.v1.AbilitiesReply
+	19, // 15: lockstep.v1.AbilitiesReply.certificates:type_name -> lockstep.v1.Certificates
+	8,  // 16: lockstep.v1.AbilitiesReply.digests:type_name -> lockstep.v1.Digests
+	9,  // 17: lockstep.v1.Digests.digests:type_name -> lockstep.v1.Digest
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_node_proto_init() }
@@ -997,6 +1035,7 @@ func file_lockstep_v1_node_proto_init() {
 		(*PeerRequest_ReadIndex)(nil),
 		(*PeerRequest_View)(nil),
 		(*PeerRequest_Status)(nil),
+		(*PeerRequest_FindCredentials)(nil),
 		(*PeerRequest_History)(nil),
 		(*PeerRequest_Abilities)(nil),
 	}
@@ -1006,6 +1045,7 @@ func file_lockstep_v1_node_proto_init() {
 		(*PeerReply_Problem)(nil),
 		(*PeerReply_View)(nil),
 		(*PeerReply_Status)(nil),
+		(*PeerReply_Credentials)(nil),
 		(*PeerReply_History)(nil),
 		(*PeerReply_Abilities)(nil),
 	}

@@ -183,10 +183,16 @@ func (o *Operator) enter(ctx context.Context, name string, state routes.State) e
 	if entry.State() != state-1 {
 		return nil
 	}
+	var all []*cluster
 	for _, other := range names {
+		all = append(all, o.clusters[other])
 		if state == routes.Removed && len(o.clusters[other].table.Routes.OwnedBy(name)) > 0 {
 			return reject("cluster %s still routes ranges to %s: try again", other, name)
 		}
+	}
+	// It may be the only cluster that a revocation has reached.
+	if err := mergeRevocations(ctx, all, nil /* copied */); err != nil {
+		return err
 	}
 	entry.Stage++
 	// The cluster records its removal first. Otherwise an interruption could leave it able to serve,

@@ -21,15 +21,26 @@ type settings struct {
 	rules  []client.Rules
 }
 
+func readAccess(ctx context.Context, c *client.Cluster) (*admin.Access, error) {
+	access, err := admin.New(c).Access(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !access.Operator { // it has got only a part
+		return nil, &client.Error{
+			Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: access.Principal + " is not an operator of this cluster",
+		}
+	}
+	for i := range access.Passwords {
+		access.Passwords[i].Note = "" // it has no effect, and a copy does not replace it
+	}
+	return access, nil
+}
+
 func readSettings(ctx context.Context, c *client.Cluster) (s settings, err error) {
-	s.access, err = admin.New(c).Access(ctx)
+	s.access, err = readAccess(ctx, c)
 	if err != nil {
 		return settings{}, err
-	}
-	if !s.access.Operator { // it has got only a part
-		return settings{}, &client.Error{
-			Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: s.access.Principal + " is not an operator of this cluster",
-		}
 	}
 	s.rules, err = c.ListRules(ctx, "").Collect()
 	s.rules = slices.DeleteFunc(s.rules, func(r client.Rules) bool { return r.Path == "" })
@@ -51,7 +62,7 @@ func (s settings) differences(other settings) (parts []string) {
 	}
 	note("permissions", slices.Equal(s.access.Rules, other.access.Rules))
 	note("quotas", slices.Equal(s.access.Quotas, other.access.Quotas))
-	note("revoked certificates", reflect.DeepEqual(s.access.Revoked, other.access.Revoked))
+	note("revocations", reflect.DeepEqual(s.access.Revoked, other.access.Revoked))
 	note("passwords", reflect.DeepEqual(s.access.Passwords, other.access.Passwords))
 	note("rules", slices.EqualFunc(s.rules, other.rules, sameRules))
 	return parts
@@ -61,7 +72,7 @@ func (s settings) differences(other settings) (parts []string) {
 type Difference struct {
 	Cluster string `json:"cluster"`
 	From    string `json:"from"`
-	// In has some of "permissions", "quotas", "revoked certificates", "passwords" and "rules".
+	// In has some of "permissions", "quotas", "revocations", "passwords" and "rules".
 	In []string `json:"in"`
 }
 
@@ -110,6 +121,9 @@ func (o *Operator) copyToAll(ctx context.Context, s *Status, opts SyncOptions) e
 // has been denied since, and a wiped cluster allows everything. If no cluster is active, a restored
 // one keeps its settings, and a wiped one gets those of a restored one.
 func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*cluster, opts SyncOptions) error {
+	if err := mergeRevocations(ctx, all, opts.Copied); err != nil {
+		return err
+	}
 	source := c
 	for _, other := range all {
 		switch {
@@ -126,6 +140,9 @@ func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*clust
 }
 
 func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOptions) error {
+	if err := mergeRevocations(ctx, []*cluster{source, c}, opts.Copied); err != nil {
+		return err
+	}
 	// In this order, a change that reaches both clusters meanwhile makes SetACL fail, and is not undone.
 	have, err := readSettings(ctx, c.client)
 	if err != nil {
@@ -144,8 +161,9 @@ func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOp
 			"first give both the same permissions with `lockstep acl load`", source.name, c.name)
 	}
 	if !reflect.DeepEqual(have.access.ACL, wanted.access.ACL) {
-		// The caller is an operator under this list, also if that revokes its earlier certificates.
-		err = c.admin.SetACL(ctx, wanted.access.ACL, have.access.Version, true /* allowLockout */)
+		list := wanted.access.ACL
+		list.Revoked = have.access.Missing(list.Revoked)
+		err = c.admin.SetACL(ctx, list, have.access.Version, true /* allowLockout */)
 	}
 	if err == nil {
 		err = c.copyPasswords(ctx, source, have.access.Passwords, wanted.access.Passwords)
@@ -153,10 +171,13 @@ func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOp
 	if err == nil {
 		err = c.copyRules(ctx, have.rules, wanted.rules)
 	}
-	if err == nil && opts.Copied != nil {
+	if err != nil {
+		return c.wrap(err)
+	}
+	if opts.Copied != nil {
 		opts.Copied(Difference{Cluster: c.name, From: source.name, In: parts})
 	}
-	return c.wrap(err)
+	return mergeRevocations(ctx, []*cluster{source, c}, opts.Copied) // for the passwords that only c had
 }
 
 func (c *cluster) copyPasswords(ctx context.Context, source *cluster, have, wanted []admin.Password) error {

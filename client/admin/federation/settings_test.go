@@ -42,7 +42,7 @@ func TestSyncCopiesSettings(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		id := b.configure("a", "/orders")
 		b.configure("b", "/other")
-		all := []string{"permissions", "quotas", "revoked certificates", "passwords", "rules"}
+		all := []string{"permissions", "quotas", "revocations", "passwords", "rules"}
 		require.Equal(t, []federation.Difference{{Cluster: "b", From: "a", In: all}, {Cluster: "c", From: "a", In: all}}, b.differences())
 		require.ErrorContains(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "c"}), "would let everybody do everything")
 
@@ -56,6 +56,31 @@ func TestSyncCopiesSettings(t *testing.T) {
 		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "b"}))
 		require.Empty(t, b.differences())
 	})
+}
+
+func TestStaleClusterDoesNotUndoRevocationsOrLimits(t *testing.T) {
+	for _, from := range []string{"a", ""} {
+		inBed(t, func(t *testing.T, b *bed) {
+			ctx, revoked := t.Context(), b.configure("a", "/orders")
+			_, limited, err := admin.New(b.at("a")).IssuePassword(ctx, "ann", "", admin.PasswordLimits{})
+			require.NoError(t, err)
+			require.NoError(t, b.Operator.Sync(ctx, federation.SyncOptions{From: "a"}))
+
+			_, err = admin.New(b.at("b")).RevokePassword(ctx, revoked)
+			require.NoError(t, err)
+			c := admin.New(b.at("c"))
+			require.NoError(t, c.RevokeCredentials(ctx, []admin.RevokedCertificate{{Serial: "c1"}}, false /* allowLockout */))
+			limited, err = c.LimitPassword(ctx, limited.ID, func(l *admin.PasswordLimits) { l.Expires = time.Unix(1<<32, 0) })
+			require.NoError(t, err)
+
+			require.NoError(t, b.Operator.Sync(ctx, federation.SyncOptions{From: from}))
+			require.Empty(t, b.differences())
+			now, err := c.Access(ctx)
+			require.NoError(t, err)
+			require.Equal(t, []admin.Password{limited}, now.Passwords)
+			require.Equal(t, []admin.RevokedCertificate{{Serial: "a1"}, {Serial: "c1"}, {Principal: "ann", Password: revoked}}, now.Revoked)
+		})
+	}
 }
 
 func TestAddedClusterGetsSettings(t *testing.T) {
@@ -90,5 +115,19 @@ func TestOutdatedSettingsDoNotComeBack(t *testing.T) {
 		_, err := b.Operator.Add(t.Context(), b.Clusters["c"].Addresses(), federation.SyncOptions{})
 		require.NoError(t, err)
 		require.Empty(t, b.differences())
+	})
+}
+
+func TestRevocationsOfRemovedAndRestoredClustersSurvive(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		ctx, want := t.Context(), []admin.RevokedCertificate{{Serial: "b1"}, {Serial: "c1"}}
+		require.NoError(t, admin.New(b.at("c")).RevokeCredentials(ctx, want[1:], false /* allowLockout */))
+		require.NoError(t, b.Operator.Remove(ctx, "c", "", federation.MoveOptions{}))
+		require.NoError(t, admin.New(b.at("b")).RevokeCredentials(ctx, want[:1], false /* allowLockout */))
+		b.Clusters["b"].Restore(b.Clusters["b"].Backup())
+		b.Activate(t, "a", "b")
+		now, err := admin.New(b.at("a")).Access(ctx)
+		require.NoError(t, err)
+		require.Equal(t, want, now.Revoked)
 	})
 }

@@ -77,6 +77,7 @@ func (o *Operator) exchange(ctx context.Context, names ...string) error {
 // SyncOptions are the options of Sync.
 type SyncOptions struct {
 	// From, if set, names a cluster whose permissions, quotas, passwords and rules replace those of all others.
+	// With or without it, all clusters get all revocations and the strictest limits of each password.
 	From string
 	// Copied, if not nil, is called for each difference that was removed.
 	Copied func(Difference)
@@ -115,6 +116,7 @@ func (o *Operator) propagate(ctx context.Context, s *Status, opts SyncOptions) e
 	if opts.From != "" {
 		failed = errors.Join(failed, o.copyToAll(ctx, s, opts))
 	}
+	failed = errors.Join(failed, o.shareRevocations(ctx, s, opts.Copied))
 	for _, m := range s.Clusters {
 		if m.isActive() {
 			failed = errors.Join(failed, o.noteIdentity(ctx, o.clusters[m.Name]))

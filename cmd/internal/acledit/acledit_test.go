@@ -28,23 +28,17 @@ func TestRulesAreAddedAndRemoved(t *testing.T) {
 		Allow(more, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionAdmin}).Rules[1].Permissions)
 	assert.Len(t, Allow(list, admin.AccessRule{Principal: "a", Path: "/c", Permissions: admin.PermissionRead}).Rules, 4)
 
-	assert.True(t, Equal(list, admin.ACL{Rules: list.Rules, Quotas: []admin.Quota{}}))
-	assert.False(t, Equal(list, more))
 	assert.Equal(t, []admin.AccessRule{list.Rules[0], list.Rules[2]}, Remove(list, "a", "").Rules)
 	assert.Equal(t, list, Remove(list, "a", "/b"))
 }
 
-func TestQuotasAndRevocationsReplaceEarlierOnes(t *testing.T) {
+func TestQuotasReplaceEarlierOnes(t *testing.T) {
 	one := SetQuota(list, "a", func(q *admin.Quota) { q.Locks = 3 })
 	two := SetQuota(one, "a", func(q *admin.Quota) { q.Waiters = 4 })
 	assert.Equal(t, []admin.Quota{{Principal: "a", Locks: 3, Waiters: 4}}, two.Quotas)
 	assert.Empty(t, SetQuota(one, "a", func(q *admin.Quota) { q.Locks = 0 }).Quotas)
 
 	assert.Equal(t, []admin.Quota{{Namespace: "/a", Locks: 3}}, SetQuota(list, "/a", func(q *admin.Quota) { q.Locks = 3 }).Quotas)
-
-	r := admin.RevokedCertificate{Principal: "a", Serial: "1f"}
-	assert.Len(t, Revoke(Revoke(list, r), r).Revoked, 1)
-	assert.Empty(t, Accept(Revoke(list, r), r).Revoked)
 }
 
 // What is written in one place must mean the same in the other.
@@ -78,7 +72,6 @@ func TestLossesNameWhatIsInUse(t *testing.T) {
 }
 
 func TestRejectionsOfTheClusterArePredicted(t *testing.T) {
-	own := Revoke(list, admin.RevokedCertificate{Principal: "ops", Before: time.Unix(1, 0)})
 	for name, c := range map[string]struct {
 		before, after admin.ACL
 		author        string
@@ -108,8 +101,6 @@ func TestRejectionsOfTheClusterArePredicted(t *testing.T) {
 			before: list, after: Allow(list, admin.AccessRule{Principal: "a", Path: "a", Permissions: admin.PermissionRead}),
 			author: "ops", want: "path", final: true,
 		},
-		"own certificate": {before: list, after: own, author: "ops", want: "revoke its own certificate"},
-		"revoked before":  {before: own, after: own, author: "ops"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := Rejection(c.before, c.after, c.author, false)
@@ -118,16 +109,6 @@ func TestRejectionsOfTheClusterArePredicted(t *testing.T) {
 			assert.Equal(t, c.final, Rejection(c.before, c.after, c.author, true) != "")
 		})
 	}
-}
-
-func TestReadmittedCertificatesAreNamed(t *testing.T) {
-	ann := admin.RevokedCertificate{Principal: "ann", Before: time.Unix(100, 0)}
-	before := Revoke(Revoke(list, ann), admin.RevokedCertificate{Principal: "ann", Serial: "5f"})
-	assert.Equal(t, before.Revoked, Readmitted(before, list))
-	assert.Empty(t, Readmitted(list, before))
-	later := admin.RevokedCertificate{Principal: "ann", Before: time.Unix(101, 0)}
-	assert.Empty(t, Readmitted(before, Revoke(before, later)))
-	assert.Equal(t, []admin.RevokedCertificate{later}, Readmitted(Revoke(before, later), before), "some certificates are accepted again")
 }
 
 func TestFiles(t *testing.T) {

@@ -19,7 +19,7 @@ func List(acl admin.ACL) *authz.List {
 		l.Quotas = append(l.Quotas, authz.Quota(q))
 	}
 	for _, r := range acl.Revoked {
-		l.Revoked = append(l.Revoked, authz.Revoked{Principal: r.Principal, Serial: r.Serial, Before: r.Before.Unix()})
+		l.Revoked = append(l.Revoked, Revocation(r))
 	}
 	l.Sort()
 	return l
@@ -35,7 +35,7 @@ func ACL(l authz.List) admin.ACL {
 		acl.Quotas = append(acl.Quotas, admin.Quota(q))
 	}
 	for _, r := range l.Revoked {
-		revoked := admin.RevokedCertificate{Principal: r.Principal, Serial: r.Serial}
+		revoked := admin.RevokedCertificate{Principal: r.Principal, Serial: r.Serial, Password: r.Password}
 		if r.Before != 0 {
 			revoked.Before = time.Unix(r.Before, 0).UTC()
 		}
@@ -97,48 +97,9 @@ func SetQuota(acl admin.ACL, name string, change func(*admin.Quota)) admin.ACL {
 	return acl
 }
 
-// Revoke returns the list with another revocation. It replaces an earlier one of the same certificates.
-func Revoke(acl admin.ACL, r admin.RevokedCertificate) admin.ACL {
-	acl = Accept(acl, r)
-	acl.Revoked = append(acl.Revoked, r)
-	return acl
-}
-
-// Accept returns the list without a revocation.
-func Accept(acl admin.ACL, r admin.RevokedCertificate) admin.ACL {
-	acl.Revoked = slices.DeleteFunc(slices.Clone(acl.Revoked), func(other admin.RevokedCertificate) bool {
-		return other.Principal == r.Principal && other.Serial == r.Serial
-	})
-	return acl
-}
-
-// Readmitted returns the revocations of a list that another one would end. A later revocation of the same
-// certificates replaces an earlier one, and ends nothing.
-func Readmitted(before, after admin.ACL) (ended []admin.RevokedCertificate) {
-	for _, r := range before.Revoked {
-		if !slices.ContainsFunc(after.Revoked, func(other admin.RevokedCertificate) bool {
-			return other.Principal == r.Principal && other.Serial == r.Serial && !other.Before.Before(r.Before)
-		}) {
-			ended = append(ended, r)
-		}
-	}
-	return ended
-}
-
-// Equal reports whether two lists have the same entries in the same order.
-func Equal(a, b admin.ACL) bool {
-	return slices.Equal(a.Rules, b.Rules) && slices.Equal(a.Quotas, b.Quotas) && slices.Equal(a.Revoked, b.Revoked)
-}
-
 // May reports whether a principal has a permission at a path, and by which rule. The rule is empty if there
 // are no rules at all.
 func May(acl admin.ACL, principal string, permission admin.Permissions, path string) (by admin.AccessRule, may bool) {
 	rule, may := List(acl).Of(principal).By(authz.Permissions(permission), path)
 	return admin.AccessRule{Principal: rule.Principal, Path: rule.Path, Permissions: admin.Permissions(rule.Permissions)}, may
-}
-
-// RevokesPassword reports whether a list revokes a password together with the certificates of its principal.
-func RevokesPassword(acl admin.ACL, p admin.Password) bool {
-	_, revoked := List(admin.ACL{Revoked: acl.Revoked}).Revokes(p.Principal, "", p.Issued.Unix())
-	return revoked
 }

@@ -67,9 +67,6 @@ func Losses(before, after admin.ACL, sessions []client.SessionInfo, locks []clie
 // The author is the operator who makes the change, and confirmed is the value of --yes.
 func Rejection(before, after admin.ACL, author string, confirmed bool) string {
 	next := List(after)
-	revokes := func(r admin.RevokedCertificate) bool {
-		return r.Principal == author && r.Serial == "" && !slices.Contains(before.Revoked, r)
-	}
 	wrong := next.Check(func(string) string { return "" })
 	switch {
 	case wrong != "":
@@ -80,8 +77,6 @@ func Rejection(before, after admin.ACL, author string, confirmed bool) string {
 		return ""
 	case len(next.Rules) == 0 && len(before.Rules) > 0:
 		return "without any rule, everybody may do everything; --yes confirms it"
-	case slices.ContainsFunc(after.Revoked, revokes):
-		return author + ", who makes this change, would revoke its own certificate; --yes confirms it"
 	case !next.Of(author).Operator():
 		return author + ", who makes this change, would lose the admin permission at /; --yes confirms it"
 	default:

@@ -63,9 +63,9 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 	quotas.column("LIMITERS>", slices.ContainsFunc(a.Quotas, func(q admin.Quota) bool { return q.Limiters > 0 }))
 	quotas.column("RUNS>", slices.ContainsFunc(a.Quotas, func(q admin.Quota) bool { return q.Runs > 0 }))
 	p.section("\n", quotas)
-	revoked := newTable("REVOKED CERTIFICATES OF", "SERIAL", "ISSUED BEFORE")
+	revoked := newTable("REVOKED", "SERIAL", "ISSUED BEFORE", "PASSWORD")
 	for _, r := range a.Revoked {
-		revoked.add(r.Principal, r.Serial, onlyIf(!r.Before.IsZero(), r.Before.Format(time.RFC3339)))
+		revoked.add(r.Principal, r.Serial, onlyIf(!r.Before.IsZero(), r.Before.Format(time.RFC3339)), r.Password)
 	}
 	p.section("\n", revoked)
 	p.age(a.Read)
@@ -82,7 +82,8 @@ type AccessChange struct {
 	AddedQuotas   []admin.Quota              `json:"added_quotas,omitempty"`
 	RemovedQuotas []admin.Quota              `json:"removed_quotas,omitempty"`
 	Revoked       []admin.RevokedCertificate `json:"revoked,omitempty"`
-	Readmitted    []admin.RevokedCertificate `json:"readmitted,omitempty"`
+	// Disconnected has the connections that the revocations have closed.
+	Disconnected []Disconnected `json:"disconnected,omitempty"`
 	// Losses says who loses the permission to something that it uses now.
 	Losses []acledit.Loss `json:"losses"`
 	// Rejection says why the cluster would reject the change of a dry run.
@@ -109,10 +110,7 @@ func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
 		p.printf("+ %s\n", quota(q))
 	}
 	for _, r := range c.Revoked {
-		p.printf("+ %s are revoked\n", Certificates(r))
-	}
-	for _, r := range c.Readmitted {
-		p.printf("- %s are revoked\n", Certificates(r))
+		p.printf("+ revoked: %s\n", Credentials(r))
 	}
 	p.WriteString(Losses(c.Losses))
 	if c.Rejection != "" {
@@ -146,13 +144,32 @@ func quota(q admin.Quota) string {
 	return fmt.Sprintf("quota of %s: %s", prose.Escape(q.Principal+q.Namespace), strings.Join(parts, ", "))
 }
 
-// Certificates names the certificates that a revocation is about.
-func Certificates(r admin.RevokedCertificate) string {
+// Credentials names what a revocation covers.
+func Credentials(r admin.RevokedCertificate) string {
 	of := onlyIf(r.Principal != "", " of "+prose.Escape(r.Principal))
-	if r.Serial != "" {
-		return fmt.Sprintf("certificates%s with serial number %s", of, prose.Escape(r.Serial))
+	switch {
+	case r.Serial != "":
+		return fmt.Sprintf("certificate%s with serial number %s", of, prose.Escape(r.Serial))
+	case r.Password != "":
+		return "password " + prose.Escape(r.Password) + of
 	}
-	return fmt.Sprintf("certificates%s issued before %s", of, r.Before.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("certificates and passwords%s issued before %s", of, r.Before.UTC().Format(time.RFC3339))
+}
+
+// Disconnected counts the connections that a revoked credential had to one node.
+type Disconnected struct {
+	Cluster     string `json:"cluster"`
+	Node        string `json:"node"`
+	Principal   string `json:"principal"`
+	Serial      string `json:"serial,omitempty"`
+	Password    string `json:"password,omitempty"`
+	Connections uint32 `json:"connections"`
+}
+
+// String describes the connections in one line.
+func (d Disconnected) String() string {
+	return fmt.Sprintf("%s to %s (cluster %s): %s", counted(int(d.Connections), "connection"), prose.Escape(d.Node), prose.Escape(d.Cluster),
+		Credentials(admin.RevokedCertificate{Principal: d.Principal, Serial: d.Serial, Password: d.Password}))
 }
 
 // Losses describes what principals lose, one per line.

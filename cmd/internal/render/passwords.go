@@ -9,14 +9,13 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/cmd/internal/acledit"
 	"lockstep/internal/prose"
 )
 
 // PasswordState says whether nodes accept a password.
 type PasswordState string
 
-// The states of a password. A listed password is revoked if its principal's certificates are.
+// The states of a password.
 const (
 	PasswordValid   PasswordState = "valid"
 	PasswordExpired PasswordState = "expired"
@@ -29,14 +28,14 @@ type Password struct {
 	Text string `json:"password,omitempty"`
 	admin.Password
 	State PasswordState `json:"state"`
+	// Disconnected has the connections that revoking the password has closed.
+	Disconnected []Disconnected `json:"disconnected,omitempty"`
 }
 
 // NewPassword adds the current state to a password.
-func NewPassword(p admin.Password, list admin.ACL, now time.Time) Password {
+func NewPassword(p admin.Password, now time.Time) Password {
 	state := PasswordValid
-	if acledit.RevokesPassword(list, p) {
-		state = PasswordRevoked
-	} else if !p.Expires.IsZero() && !now.Before(p.Expires) {
+	if !p.Expires.IsZero() && !now.Before(p.Expires) {
 		state = PasswordExpired
 	}
 	return Password{Password: p, State: state}
@@ -49,6 +48,8 @@ func WritePassword(w io.Writer, f Format, p Password) error {
 		return Document(w, f, p)
 	case p.Text != "":
 		return Fprintf(w, "%s\n", prose.Escape(p.Text))
+	case p.State == PasswordRevoked:
+		return Fprintf(w, "revoked: %s\n", Credentials(admin.RevokedCertificate{Principal: p.Principal, Password: p.ID}))
 	default:
 		return WritePasswords(w, f, Passwords{Passwords: []Password{p}})
 	}
@@ -64,7 +65,7 @@ type Passwords struct {
 func NewPasswords(a *admin.Access, now time.Time) Passwords {
 	all := []Password{}
 	for _, p := range a.Passwords {
-		all = append(all, NewPassword(p, a.ACL, now))
+		all = append(all, NewPassword(p, now))
 	}
 	slices.SortStableFunc(all, func(p, q Password) int {
 		return cmp.Or(cmp.Compare(p.Principal, q.Principal), p.Issued.Compare(q.Issued))

@@ -262,8 +262,7 @@ func TestGolden(t *testing.T) {
 				Changed: true, Added: []admin.AccessRule{}, Removed: []admin.AccessRule{},
 				RemovedQuotas: []admin.Quota{{Principal: "ci", Locks: 5}},
 				AddedQuotas:   []admin.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
-				Revoked:       []admin.RevokedCertificate{{Principal: "ann", Before: noon}},
-				Readmitted:    []admin.RevokedCertificate{{Principal: "bob", Serial: "5f0a"}, {Serial: "91"}},
+				Revoked:       []admin.RevokedCertificate{{Principal: "ann", Before: noon}, {Serial: "91"}, {Password: "3f9a0c51d27e"}},
 			})
 		}},
 		{"acl_test", func(w io.Writer, f Format) error {

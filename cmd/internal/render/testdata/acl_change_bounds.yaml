@@ -14,8 +14,6 @@ removed_quotas:
 revoked:
   - principal: ann
     before: "2026-03-01T12:00:00Z"
-readmitted:
-  - principal: bob
-    serial: 5f0a
   - serial: "91"
+  - password: 3f9a0c51d27e
 losses: []

@@ -28,12 +28,6 @@ var (
 		Code: cli.ExitNotAcquired,
 		Hint: "repeat the command with --yes to make the change anyway",
 	}
-	// errReadmits is returned for a file that would accept revoked certificates again.
-	errReadmits error = &cli.Error{
-		Text: "the file lacks some of the cluster's revocations, so nothing was changed",
-		Code: cli.ExitNotAcquired,
-		Hint: "to keep them revoked, add them to the file, as lockstep acl -o yaml prints them; otherwise add --yes",
-	}
 	// errFirstRule is returned for a first rule that would leave the cluster without an operator.
 	errFirstRule error = &cli.Error{
 		Text: "this would be the first rule, and would leave nobody able to change permissions",
@@ -98,6 +92,9 @@ type aclFlags struct {
 	// version, unless it is 0, is from file. The list that "lockstep acl" shows must still have it.
 	file    string
 	version uint64
+	// revoke has the revocations to add, as typed. untilNow is set if there is one, without a time.
+	revoke   []admin.RevokedCertificate
+	untilNow bool
 }
 
 func addACLFlags(cmd *cobra.Command) *aclFlags {
@@ -254,43 +251,27 @@ func loadACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "load FILE",
 		SuggestFor: []string{"apply", "import", "replace"},
-		Short:      "Replace all rules, quotas and revocations with those in a file",
-		Long: `Atomically replaces the whole list with the contents of a file. The file has the format that
+		Short:      "Replace all rules and quotas with those in a file",
+		Long: `Atomically replaces the rules and quotas with those in a file. The file has the format that
 "lockstep acl" prints with -o yaml or -o json; - reads standard input. If the file names a
-version, it must match the current one, so that concurrent changes are not lost. Passwords are not
-affected.
+version, it must match the current one, so that concurrent changes are not lost. The file's
+revocations are added to the existing ones, as with "lockstep acl revoke".
 
-A file without rules opens every lock to every client again, and needs --yes. So does a file without
-a revocation that the cluster has, because it accepts these certificates again.` + lossHelp,
+A file without rules opens every lock to every client again, and needs --yes.` + lossHelp,
 		Example: `  lockstep acl -o yaml > permissions.yaml
   lockstep acl load permissions.yaml --dry-run
   lockstep acl load permissions.yaml`,
 		Args: cli.ExactArgs("FILE"),
 	}
 	flags := addACLFlags(cmd)
-	keep := cmd.Flags().Bool("keep-revocations", false, "keep the cluster's revocations, too; use it if a deployment loads the file")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		loaded, version, err := readACL(args[0])
 		if err != nil {
 			return err
 		}
 		flags.file, flags.version = args[0], version
-		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
-			next := loaded
-			if *keep {
-				for _, r := range acledit.Readmitted(now.ACL, loaded) {
-					next = acledit.Revoke(next, r)
-				}
-			}
-			if ended := acledit.Readmitted(now.ACL, next); len(ended) > 0 && !flags.yes && !flags.dryRun {
-				for _, r := range ended {
-					out.Notef("%s would be accepted again.", render.Certificates(r))
-				}
-				printAffectedPasswords(out, now, next)
-				return next, errReadmits
-			}
-			return next, nil
-		})
+		flags.revoke = loaded.Revoked
+		return changeACL(cmd.Context(), conn, out, flags, func(*admin.Access) (admin.ACL, error) { return loaded, nil })
 	}
 	return cmd
 }

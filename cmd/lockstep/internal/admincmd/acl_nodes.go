@@ -21,7 +21,7 @@ const nodePrefix = "node/"
 var errUnknownCertificate error = &cli.Error{Text: "nothing has been revoked", Code: cli.ExitUnavailable}
 
 // unusedCertificates returns revocations for the certificates that a node no longer uses. "*" matches all members. If the
-// node is not a member, all its certificates count as unused.
+// node is not a member, it returns none.
 func unusedCertificates(
 	ctx context.Context, conn *cli.Connector, out cli.Output, node string,
 ) (unused []admin.RevokedCertificate, err error) {
@@ -50,9 +50,6 @@ func unusedCertificates(
 		if node == "*" && len(unused) > 0 { // for the IDs of past and future members
 			oldest := slices.MinFunc(unused, func(a, b admin.RevokedCertificate) int { return a.Before.Compare(b.Before) })
 			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + node, Before: oldest.Before})
-		}
-		if len(unused) == 0 {
-			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + node, Before: time.Now().UTC().Truncate(time.Second)})
 		}
 		return nil
 	})

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/api/routes"
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/multiread"
 )
@@ -67,6 +69,47 @@ func (e *everywhere) err() error {
 	if len(done) == 0 || len(failed) == 0 {
 		return errors.Join(e.errs...)
 	}
-	return fmt.Errorf("the change is made in %s, but NOT IN %s; to finish it later, run `lockstep routes sync --from %s`\n%w",
+	return fmt.Errorf("the change is made in %s, but NOT IN %s; to finish it later, run it again, or `lockstep routes sync --from %s`\n%w",
 		strings.Join(done, ", "), strings.Join(failed, ", "), done[0], errors.Join(e.errs...))
+}
+
+// readLists returns the ACL of each cluster, or nil for one that has failed.
+func (e *everywhere) readLists(ctx context.Context, op string) []*admin.Access {
+	lists := make([]*admin.Access, len(e.clusters))
+	e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
+		lists[i], err = accessAsOperator(ctx, c, op)
+		return err
+	})
+	return lists
+}
+
+// checkComplete returns an error if a cluster may have joined or replaced another without the change.
+// A cluster is listed in the tables before it copies revocations, and this reads the tables after
+// the change. So either it has copied the change, or it shows up here.
+func (e *everywhere) checkComplete(ctx context.Context) error {
+	tables := make([]*routes.Table, len(e.clusters))
+	e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
+		tables[i], _, err = admin.New(c).Routes(ctx)
+		return err
+	})
+	if slices.Contains(tables, nil) {
+		return nil // there is no federation, or e.err names the cluster
+	}
+	var known routes.Clusters
+	for _, t := range tables {
+		known = known.Merge(t.Clusters...)
+	}
+	incomplete := func(text string) error {
+		return &cli.Error{Text: text, Code: cli.ExitUnavailable, Hint: "run the command again at an active cluster; see lockstep routes"}
+	}
+	for _, name := range known.Names() {
+		entry, _ := known.Find(name)
+		if !slices.ContainsFunc(tables, func(t *routes.Table) bool { return t.Cluster == name && t.Self().Epoch >= entry.Epoch }) {
+			return incomplete("the change may have missed cluster " + name + ", which was added or replaced")
+		}
+	}
+	if !slices.ContainsFunc(tables, func(t *routes.Table) bool { return t.Confirmed }) {
+		return incomplete("the change has reached only inactive clusters, which may not know the others")
+	}
+	return nil
 }

@@ -3,7 +3,6 @@ package admincmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -73,7 +72,7 @@ A principal may have several passwords. To replace one, issue another, and revok
 no caller uses it any more.
 
 With --file, the password comes from that file and is not printed. You can repeat that command: it
-then only replaces the limits. To generate such a file:
+never loosens the limits, and a revoked password stays revoked. To generate such a file:
   echo lockstep_$(openssl rand -hex 6)_$(openssl rand -hex 16) > FILE`,
 		Example: `  password=$(lockstep passwords issue ci --expires 90d --from 10.0.0.0/8 --note "build servers")
   curl --cacert ca.pem --user "ci:$password" -d '{"path": "/builds/1"}' \
@@ -102,7 +101,7 @@ then only replaces the limits. To generate such a file:
 				return err
 			}
 			copyPassword(ctx, e, source, p.ID)
-			result := render.NewPassword(p, list, time.Now())
+			result := render.NewPassword(p, time.Now())
 			result.Text = text
 			if cli.IsTerminal(out.Stderr) {
 				out.Notef("the password of %s has the ID %s. Save it now: it cannot be shown again.", prose.ShellQuote(p.Principal), p.ID)
@@ -122,8 +121,15 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 	}
 	text := strings.TrimSpace(string(data))
 	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
-		source, list := e.first(), lists[e.first()].ACL
-		operator := admin.New(e.clusters[source])
+		id, _ := password.ID(text)
+		if slices.ContainsFunc(lists, revokesPassword(id)) { // not an error, which would block a deployment
+			out.Notef("the password %s is permanently revoked: put a new one in %s.", id, prose.Escape(file))
+			p.ID = id
+			storeRevocations(cmd.Context(), e, admin.RevokedCertificate{Principal: p.Principal, Password: id})
+			return errors.Join(render.WritePassword(out.Stdout, format, render.Password{Password: p, State: render.PasswordRevoked}), e.err())
+		}
+		source := max(e.first(), slices.IndexFunc(lists, hasPassword(id))) // one that has it knows its limits
+		list, operator := lists[source].ACL, admin.New(e.clusters[source])
 		ctx, cancel := context.WithTimeout(cmd.Context(), conn.Timeout)
 		defer cancel()
 		imported, err := operator.ImportPassword(ctx, text, p.Principal, p.Note, p.PasswordLimits)
@@ -132,7 +138,7 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 		}
 		copyPassword(cmd.Context(), e, source, imported.ID)
 		adviseOnPassword(out, imported, list)
-		return errors.Join(render.WritePassword(out.Stdout, format, render.NewPassword(imported, list, time.Now())), e.err())
+		return errors.Join(render.WritePassword(out.Stdout, format, render.NewPassword(imported, time.Now())), e.err())
 	})
 }
 
@@ -150,9 +156,6 @@ func copyPassword(ctx context.Context, e *everywhere, source int, id string) {
 func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
 	who := prose.ShellQuote(p.Principal)
 	switch of := acledit.List(list).Of(p.Principal); {
-	case acledit.RevokesPassword(list, p):
-		out.Notef("this password does not work, because it was first issued before the date of a revocation of %s. "+
-			"Issue a new one after that date. To see it: lockstep acl", who)
 	case len(list.Rules) == 0:
 		out.Notef("the cluster has no rules, so this password gives access to every lock, and may have operator permissions. " +
 			"See lockstep acl allow --help")
@@ -185,9 +188,21 @@ What a caller may do, and how much, depends on its principal: see "lockstep acl 
 			return err
 		}
 		id := passwordID(args[0])
-		return changePassword(conn, cmd, out, *format, id, func(ctx context.Context, a *admin.Client, list admin.ACL) (render.Password, error) {
-			p, err := a.LimitPassword(ctx, id, edit)
-			return render.NewPassword(p, list, time.Now()), err
+		return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+			has, results := hasPassword(id), make([]admin.Password, len(lists))
+			e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
+				if has(lists[i]) || !slices.ContainsFunc(lists, has) { // if none has it, the clusters report that
+					results[i], err = admin.New(c).LimitPassword(ctx, id, edit)
+				}
+				return err
+			})
+			incomplete := e.checkComplete(cmd.Context())
+			for i, list := range lists {
+				if has(list) && e.errs[i] == nil {
+					return errors.Join(render.WritePassword(out.Stdout, *format, render.NewPassword(results[i], time.Now())), e.err(), incomplete)
+				}
+			}
+			return errors.Join(e.errs...)
 		})
 	}
 	return cmd
@@ -198,20 +213,31 @@ func revokePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:        "revoke ID",
 		SuggestFor: []string{"delete", "rm"},
 		Short:      "Revoke a password permanently",
-		Long: `Removes a password. Every node ends the watches and the open requests of its callers at once, and
+		Long: `Revokes a password. Every node ends the watches and the open requests of its callers at once, and
 rejects new ones. Their locks stay until they expire; "lockstep release --force" frees them.
 
 To revoke a leaked password, you can give the whole password instead of its ID.
-"lockstep acl revoke PRINCIPAL" stops all passwords and certificates of a principal.`,
+"lockstep acl revoke PRINCIPAL" stops all passwords and certificates of a principal. Both commands
+have the same exit codes.`,
 		Example: `  lockstep passwords revoke 3f9a0c51d27e`,
 		Args:    cobra.MatchAll(cli.ExactArgs("ID"), passwordIDArg), ValidArgsFunction: completeAccess(conn, passwordIDs),
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		id := passwordID(args[0])
-		return changePassword(conn, cmd, out, *format, id, func(ctx context.Context, a *admin.Client, _ admin.ACL) (render.Password, error) {
-			p, err := a.RevokePassword(ctx, id)
-			return render.Password{Password: p, State: render.PasswordRevoked}, err
+		ctx, id := cmd.Context(), passwordID(args[0])
+		return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+			r := newRevocation(ctx, e, lists)
+			if err := r.add(ctx, admin.RevokedCertificate{Password: id}); err != nil {
+				return err
+			}
+			storeRevocations(ctx, e, r.entries...)
+			if e.first() < 0 {
+				return e.err()
+			}
+			result := render.Password{Password: admin.Password{ID: id, Principal: r.entries[0].Principal}, State: render.PasswordRevoked}
+			var err error
+			result.Disconnected, err = r.confirm(ctx, out)
+			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.err(), err)
 		})
 	}
 	return cmd
@@ -221,11 +247,7 @@ To revoke a leaked password, you can give the whole password instead of its ID.
 func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(*everywhere, []*admin.Access) error) error {
 	conn.Label = cli.Label("passwords") // several people may share an operator's certificate
 	return changeEverywhere(cmd.Context(), conn, func(e *everywhere) error {
-		lists := make([]*admin.Access, len(e.clusters))
-		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
-			lists[i], err = accessAsOperator(ctx, c, cmd.Name()+" password")
-			return err
-		})
+		lists := e.readLists(cmd.Context(), cmd.Name()+" password")
 		if e.first() < 0 {
 			return e.err()
 		}
@@ -233,46 +255,37 @@ func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(*every
 	})
 }
 
-// changePassword changes a password in all clusters that have it, and prints it.
-func changePassword(
-	conn *cli.Connector, cmd *cobra.Command, out cli.Output, format render.Format, id string,
-	change func(context.Context, *admin.Client, admin.ACL) (render.Password, error),
-) error {
-	has := func(list *admin.Access) bool {
-		return list != nil && slices.ContainsFunc(list.Passwords, func(p admin.Password) bool { return p.ID == id })
-	}
-	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
-		results := make([]render.Password, len(lists))
-		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
-			if has(lists[i]) || !slices.ContainsFunc(lists, has) { // if none has it, the clusters say so
-				results[i], err = change(ctx, admin.New(c), lists[i].ACL)
-			}
-			return err
-		})
-		for i, list := range lists {
-			if has(list) && e.errs[i] == nil {
-				return errors.Join(render.WritePassword(out.Stdout, format, results[i]), e.err())
-			}
-		}
-		return errors.Join(e.errs...)
+func storeRevocations(ctx context.Context, e *everywhere, entries ...admin.RevokedCertificate) {
+	e.step(ctx, func(ctx context.Context, _ int, c *client.Cluster) error {
+		return admin.New(c).RevokeCredentials(ctx, entries, false /* allowLockout */)
 	})
 }
 
-// printAffectedPasswords names the passwords that a new list revokes with the certificates of their principals, or accepts again.
+func hasPassword(id string) func(*admin.Access) bool {
+	return func(list *admin.Access) bool {
+		return list != nil && slices.ContainsFunc(list.Passwords, func(p admin.Password) bool { return p.ID == id })
+	}
+}
+
+func revokesPassword(id string) func(*admin.Access) bool {
+	return func(list *admin.Access) bool {
+		return list != nil && id != "" && slices.ContainsFunc(list.Revoked, func(r admin.RevokedCertificate) bool { return r.Password == id })
+	}
+}
+
+// printAffectedPasswords names the passwords that a new list revokes through their principals.
 func printAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
 	for _, p := range now.Passwords {
-		which := fmt.Sprintf("the password %s of %s", p.ID, prose.Escape(p.Principal))
-		switch before, after := acledit.RevokesPassword(now.ACL, p), acledit.RevokesPassword(next, p); {
-		case after && !before:
-			out.Notef("this change also revokes %s.", which)
-		case before && !after:
-			out.Notef("this change also accepts %s again.", which)
+		issued := admin.Credential{Principal: p.Principal, Issued: p.Issued}
+		if slices.ContainsFunc(next.Revoked, func(r admin.RevokedCertificate) bool { return acledit.Covers(r, issued) }) {
+			out.Notef("this change also revokes the password %s of %s.", p.ID, prose.Escape(p.Principal))
 		}
 	}
 }
 
 // passwordID extracts the ID if arg is a complete password, and otherwise returns arg.
 func passwordID(arg string) string {
+	arg = strings.ToLower(strings.TrimSpace(arg))
 	if id, whole := password.ID(arg); whole {
 		return id
 	}

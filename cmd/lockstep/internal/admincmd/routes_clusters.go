@@ -2,15 +2,12 @@ package admincmd
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
-	"lockstep/cmd/internal/acledit"
-	"lockstep/cmd/internal/render"
 	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstep/internal/cli"
 )
@@ -94,19 +91,16 @@ func syncCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 was killed, and after the members of a cluster have changed. It never activates a cluster. It
 deactivates a replaced cluster that has returned.
 
-With --from, all clusters first get the permissions, quotas, revoked certificates, passwords and
-rules of that one, and lose their own. To compare them first: lockstep acl --cluster NAME.`,
+Every cluster gets the revocations of all others, and the strictest limits of each password. With
+--from, all clusters also get that cluster's permissions, quotas, passwords and rules. Passwords
+that it lacks are revoked. To compare them first: lockstep acl --cluster NAME.`,
 		Example: `  lockstep routes sync
   lockstep routes sync --from a`,
 		Args: cli.ExactArgs(),
 	}
 	var opts federation.SyncOptions
 	cmd.Flags().StringVar(&opts.From, "from", "", "copy the permissions, passwords and rules of this `cluster` to all others")
-	yes := cmd.Flags().Bool("yes", false, "with --from: copy even if that accepts revoked certificates again")
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, _ []string) error {
-		if err := r.checkSync(ctx, opts.From, *yes); err != nil {
-			return err
-		}
 		opts.Copied = r.noteCopied
 		if err := r.operator.Sync(ctx, opts); err != nil {
 			return err
@@ -114,40 +108,4 @@ rules of that one, and lose their own. To compare them first: lockstep acl --clu
 		return r.show(ctx, "/")
 	})
 	return cmd
-}
-
-// checkSync rejects what an operator may not expect of a command that alerts and errors recommend.
-func (r *routesRun) checkSync(ctx context.Context, from string, yes bool) error {
-	s, err := r.operator.Status(ctx)
-	if err != nil {
-		return err
-	}
-	responding := slices.DeleteFunc(s.Clusters, func(m federation.Member) bool { return m.Err != nil })
-	source := slices.IndexFunc(responding, func(m federation.Member) bool { return m.Name == from })
-	if source < 0 || yes {
-		return nil
-	}
-	return checkReadmissions(ctx, responding, source)
-}
-
-// checkReadmissions rejects a copy of permissions that would end a revocation.
-func checkReadmissions(ctx context.Context, all []federation.Member, source int) error {
-	lists := make([]admin.ACL, len(all))
-	for i, m := range all {
-		now, err := accessAsOperator(ctx, m.Client, "copy permissions")
-		if err != nil {
-			return &federation.ClusterError{Cluster: m.Name, Err: err}
-		}
-		lists[i] = now.ACL
-	}
-	for i, m := range all {
-		if ended := acledit.Readmitted(lists[i], lists[source]); len(ended) > 0 {
-			return &cli.Error{
-				Text: render.Certificates(ended[0]) + " would be accepted again in cluster " + m.Name + ", so nothing was changed",
-				Code: cli.ExitNotAcquired,
-				Hint: "copy from that cluster, or repeat the revocation with lockstep acl revoke; otherwise add --yes",
-			}
-		}
-	}
-	return nil
 }

@@ -89,6 +89,7 @@ var specificExits = []exitRule{
 	{client.ReasonRunActive, ExitNotAcquired, "wait for it to finish, or stop it: lockstep release PATH --force"},
 	{client.ReasonRunUnknown, ExitNotAcquired, "to see the latest attempt: lockstep runs PATH"},
 	{acledit.ErrFile, ExitUsage, ""},
+	{acledit.ErrRevocation, ExitUsage, ""},
 	{client.ReasonLockout, ExitNotAcquired, "to see the rules: lockstep acl; to confirm a change: --yes"},
 	{client.ReasonForbidden, ExitNotPermitted, "see your permissions: lockstep acl"},
 	{client.ErrNotPermitted, ExitNotPermitted, "use a certificate with the necessary permissions; " +

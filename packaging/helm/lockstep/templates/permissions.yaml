@@ -31,7 +31,7 @@ spec:
         {{- if .Values.permissions.rules }}
         - name: rules
           {{- include "lockstep.operatorContainer" . | nindent 10 }}
-          args: [acl, load, /etc/lockstep/permissions.yaml, --keep-revocations, --yes, --timeout=2m]
+          args: [acl, load, /etc/lockstep/permissions.yaml, --yes, --timeout=2m]
         {{- end }}
         {{- range $i, $password := .Values.passwords }}
         - name: password-{{ $i }}

@@ -1,0 +1,116 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+)
+
+// revocationBatch is the maximum number of revocations that RevokeCredentials sends in one request.
+const revocationBatch = 256
+
+// RevokedCertificate permanently revokes credentials. Exactly one of Serial, Before and Password is set.
+type RevokedCertificate struct {
+	// Principal is as in AccessRule if Before is set. It matches nodes only if it begins with
+	// "node/". With Serial or Password, it is only a label.
+	Principal string `json:"principal,omitempty"`
+	// Serial revokes one certificate. It has lowercase hexadecimal digits, without leading zeros.
+	Serial string `json:"serial,omitempty"`
+	// Before revokes the certificates and passwords issued earlier. It is rounded down to seconds.
+	Before time.Time `json:"before,omitzero"`
+	// Password revokes the password with this ID.
+	Password string `json:"password,omitempty"`
+}
+
+// Missing returns the revocations that would add to those of the list, without duplicates.
+func (l *ACL) Missing(revocations []RevokedCertificate) (missing []RevokedCertificate) {
+	key := func(r RevokedCertificate) [3]string { return [...]string{r.Principal, r.Serial, r.Password} }
+	have := map[[3]string]int64{}
+	for _, r := range l.Revoked {
+		have[key(r)] = r.Before.Unix()
+	}
+	latestFirst := func(a, b RevokedCertificate) int { return b.Before.Compare(a.Before) }
+	for _, r := range slices.SortedStableFunc(slices.Values(revocations), latestFirst) {
+		if before, found := have[key(r)]; !found || before < r.Before.Unix() {
+			have[key(r)] = r.Before.Unix()
+			missing = append(missing, r)
+		}
+	}
+	return missing
+}
+
+// RevokeCredentials adds revocations to one cluster. They cannot be removed. Use
+// [Client.FindCredentials] to check what they match, and whether all nodes enforce them.
+//
+// It returns the same errors as [Client.SetACL]. Even with allowLockout, the cluster rejects a time
+// in the future, and a revocation of the caller's own certificate or those of a quorum.
+func (a *Client) RevokeCredentials(ctx context.Context, revocations []RevokedCertificate, allowLockout bool) error {
+	for {
+		now, err := a.Access(ctx)
+		if err != nil {
+			return err
+		}
+		missing := now.Missing(revocations)
+		if len(missing) == 0 {
+			return nil
+		}
+		now.Revoked = missing[:min(len(missing), revocationBatch)]
+		if err := a.SetACL(ctx, now.ACL, now.Version, allowLockout); err != nil && !errors.Is(err, client.ReasonValueChanged) {
+			return err
+		}
+	}
+}
+
+// NodeCredentials is one node's response to [Client.FindCredentials].
+type NodeCredentials struct {
+	Node string
+	// Responded is false if the node is unreachable. The fields below are then zero.
+	Responded bool
+	// ACLVersion is the version that the node enforces. It has closed all revoked connections.
+	ACLVersion uint64
+	// Now is the node's wall clock.
+	Now         time.Time
+	Credentials []Credential
+	// Truncated is set if more credentials match than fit into a response.
+	Truncated bool
+}
+
+// Credential is a certificate or a password that a node has seen since it started.
+type Credential struct {
+	Principal string
+	// Either Serial or Password is set, as in RevokedCertificate.
+	Serial, Password string
+	Issued           time.Time
+	// Connections is the number of open connections, of all protocols.
+	Connections uint32
+	// Own is set for the node's current certificate.
+	Own bool
+}
+
+// FindCredentials asks every member for the credentials that a revocation names, ignoring case and
+// issue times. It returns [client.ErrNotPermitted] unless the caller is an operator.
+func (a *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (nodes []NodeCredentials, err error) {
+	const op = "find credentials"
+	if err := a.checkStrings(op, &ACL{Revoked: []RevokedCertificate{r}}); err != nil {
+		return nil, err
+	}
+	list, err := a.getACL(ctx, op, &lockstepv1.GetACL{Find: wireRevoked(&r)})
+	for _, m := range list.GetNodes() {
+		nodes = append(nodes, nodeCredentials(m))
+	}
+	return nodes, err
+}
+
+// getACL sends a request whose options are only for operators.
+func (a *Client) getACL(ctx context.Context, op string, m *lockstepv1.GetACL) (*lockstepv1.ACL, error) {
+	f, err := a.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: m}})
+	list, err := expect(op, f.GetAcl(), err)
+	if err == nil && !list.GetOperator() {
+		return nil, &client.Error{Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: "only operators may do this"}
+	}
+	return list, err
+}

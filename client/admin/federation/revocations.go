@@ -1,0 +1,88 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+
+	"lockstep/client/admin"
+)
+
+// shareRevocations calls mergeRevocations for all reachable clusters, including inactive ones.
+func (o *Operator) shareRevocations(ctx context.Context, s *Status, copied func(Difference)) error {
+	var reachable []*cluster
+	for _, m := range s.Clusters {
+		if m.Err == nil {
+			reachable = append(reachable, o.clusters[m.Name])
+		}
+	}
+	return mergeRevocations(ctx, reachable, copied)
+}
+
+// mergeRevocations gives each cluster the revocations of all, and the strictest limits of each
+// password. This only removes access, so it is safe in any direction. copied may be nil.
+func mergeRevocations(ctx context.Context, all []*cluster, copied func(Difference)) error {
+	// A revocation can add password tombstones, which the others receive in the next round.
+	for range maxRounds {
+		lists := make([]*admin.Access, len(all))
+		for i, c := range all {
+			list, err := readAccess(ctx, c.client)
+			if err != nil {
+				return c.wrap(err)
+			}
+			lists[i] = list
+		}
+		var failed error
+		changed := false
+		for i, c := range all {
+			for k, source := range all {
+				part, err := c.restrict(ctx, source, lists[i], lists[k])
+				failed = errors.Join(failed, c.wrap(err))
+				if err != nil || part == "" {
+					continue
+				}
+				changed = true
+				if copied != nil {
+					copied(Difference{Cluster: c.name, From: source.name, In: []string{part}})
+				}
+			}
+		}
+		if !changed {
+			return failed
+		}
+	}
+	return reject("revocations or password limits keep changing: try again")
+}
+
+// restrict copies what source forbids and c allows. It updates have, and names what has changed.
+func (c *cluster) restrict(ctx context.Context, source *cluster, have, wanted *admin.Access) (part string, err error) {
+	missing := have.Missing(wanted.Revoked)
+	differing := slices.DeleteFunc(slices.Clone(wanted.Passwords), func(p admin.Password) bool {
+		return !slices.ContainsFunc(have.Passwords, func(own admin.Password) bool { return own.ID == p.ID && !reflect.DeepEqual(own, p) })
+	})
+	switch {
+	case len(missing) > 0:
+		part = "revocations"
+		err = c.admin.RevokeCredentials(ctx, missing, true /* allowLockout */)
+	case len(differing) > 0:
+		part = "passwords"
+		for _, p := range differing {
+			err = errors.Join(err, c.admin.CopyPassword(ctx, source.admin, p.ID))
+		}
+	default:
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	now, err := readAccess(ctx, c.client)
+	if err != nil {
+		return "", err
+	}
+	if len(missing) == 0 && reflect.DeepEqual(now.Passwords, have.Passwords) {
+		return "", nil // its own limits are stricter
+	}
+	*have = *now
+	return part, nil
+}

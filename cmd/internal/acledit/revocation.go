@@ -1,0 +1,211 @@
+package acledit
+
+import (
+	"errors"
+	"fmt"
+	"math/big"
+	"regexp"
+	"slices"
+	"strings"
+
+	"lockstep/client/admin"
+	"lockstep/engine/authz"
+	"lockstep/transport/password"
+)
+
+// ErrRevocation is wrapped by the errors for a revocation that cannot match, or is ambiguous.
+var ErrRevocation = errors.New("nothing was revoked")
+
+// uniqueDigits is the length from which a misread serial number is unlikely to be another's.
+const uniqueDigits = 16
+
+var (
+	serialLabel = regexp.MustCompile(`^\s*serial([ _]?number)?\s*[=:]?`)
+	// bothBases is how "openssl x509 -text" prints a short serial number: 4096 (0x1000).
+	bothBases = regexp.MustCompile(`^[0-9]+ \((0x[0-9a-f]+)\)$`)
+	hexSerial = regexp.MustCompile(`^(0x)?[0-9a-f]+([-:\s]+[0-9a-f]{2})*$`)
+	separator = regexp.MustCompile(`^0x|[-:\s]`)
+	fileName  = regexp.MustCompile(`\.(pem|crt|cer|key|der|p12)$`)
+)
+
+// Revocation converts a revocation to the engine's type.
+func Revocation(r admin.RevokedCertificate) authz.Revoked {
+	converted := authz.Revoked{Principal: r.Principal, Serial: r.Serial, Password: r.Password}
+	if !r.Before.IsZero() {
+		converted.Before = r.Before.Unix()
+	}
+	return converted
+}
+
+func credential(c admin.Credential) authz.Credential {
+	return authz.Credential{Principal: c.Principal, Serial: c.Serial, Password: c.Password, Issued: c.Issued.Unix()}
+}
+
+// Covers reports whether a node would reject a credential because of r.
+func Covers(r admin.RevokedCertificate, c admin.Credential) bool {
+	return Revocation(r).Covers(credential(c))
+}
+
+// Resolver turns what an operator has typed into revocations that match.
+type Resolver struct {
+	// Lists has the ACL of each reachable cluster.
+	Lists []*admin.Access
+	// Find returns the credentials that nodes have seen; see admin.Client.FindCredentials.
+	Find func(admin.RevokedCertificate) []admin.Credential
+}
+
+// Resolve returns the revocations to store. known is false if they match no credential or name
+// that a cluster knows, as after a typo.
+func (v Resolver) Resolve(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
+	r.Principal = authz.BareName(r.Principal)
+	id, whole := password.ID(r.Principal)
+	switch {
+	case whole:
+		r = admin.RevokedCertificate{Password: id}
+	case password.IsID(r.Principal) && r.Serial == "" && v.passwordOwner(r.Principal) != "":
+		r = admin.RevokedCertificate{Password: r.Principal}
+	}
+	switch {
+	case r.Serial != "":
+		all, known, err = v.resolveSerial(r)
+	case r.Password != "":
+		r.Principal = v.passwordOwner(r.Password)
+		all, known = []admin.RevokedCertificate{r}, r.Principal != ""
+	default:
+		all, known, err = v.resolveName(r)
+	}
+	if wrong := List(admin.ACL{Revoked: all}).Check(func(string) string { return "" }); wrong != "" {
+		return nil, false, fmt.Errorf("%w: %s", ErrRevocation, wrong)
+	}
+	return all, known, err
+}
+
+// passwordOwner returns the principal of a current or revoked password, or "".
+func (v Resolver) passwordOwner(id string) string {
+	for _, list := range v.Lists {
+		for _, p := range list.Passwords {
+			if p.ID == id {
+				return p.Principal
+			}
+		}
+		for _, r := range list.Revoked {
+			if r.Password == id && r.Principal != "" {
+				return r.Principal
+			}
+		}
+	}
+	return ""
+}
+
+// parseSerial returns a serial number as nodes format it. If the text could be decimal, that
+// reading comes second. Invalid text has no readings.
+func parseSerial(text string) (readings []string) {
+	text = strings.TrimSpace(serialLabel.ReplaceAllString(strings.ToLower(text), ""))
+	text = bothBases.ReplaceAllString(text, "$1")
+	if !hexSerial.MatchString(text) {
+		return nil
+	}
+	const maxBits = 160
+	if n, _ := new(big.Int).SetString(separator.ReplaceAllString(text, ""), 16); n.BitLen() <= maxBits {
+		readings = append(readings, n.Text(16))
+	}
+	if n, decimal := new(big.Int).SetString(text, 10); decimal && text[0] != '0' && n.BitLen() <= maxBits {
+		readings = append(readings, n.Text(16))
+	}
+	return slices.Compact(readings)
+}
+
+func (v Resolver) resolveSerial(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
+	typed, named := r.Serial, authz.Revoked{Principal: r.Principal}
+	var unseen []admin.RevokedCertificate
+	var otherOwner string
+	for i, serial := range parseSerial(typed) {
+		r.Serial = serial
+		seen := v.Find(r)
+		switch {
+		case slices.ContainsFunc(seen, func(c admin.Credential) bool { return r.Principal == "" || named.Resembles(credential(c)) }):
+			all = append(all, r)
+		case len(seen) > 0:
+			otherOwner = seen[0].Principal
+		case i == 0 || len(serial) >= uniqueDigits:
+			unseen = append(unseen, r)
+		}
+	}
+	switch {
+	case len(all) == 1:
+		return all, true, nil
+	case len(all) > 1:
+		return nil, false, fmt.Errorf("%w: the serial number %q may be hexadecimal or decimal: write 0x%s or 0x%s",
+			ErrRevocation, typed, all[0].Serial, all[1].Serial)
+	case otherOwner != "":
+		return nil, false, fmt.Errorf("%w: the serial number %q belongs to the principal %q, not to %q",
+			ErrRevocation, typed, otherOwner, r.Principal)
+	case len(unseen) == 0:
+		return nil, false, fmt.Errorf("%w: the serial number is %q: want up to 40 hexadecimal digits", ErrRevocation, typed)
+	}
+	return unseen, false, nil
+}
+
+func (v Resolver) resolveName(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
+	similar := v.credentials(r)
+	if len(similar) == 0 {
+		similar = v.names(r)
+	}
+	if len(similar) == 0 && fileName.MatchString(r.Principal) {
+		return nil, false, fmt.Errorf("%w: %q looks like a file: name the certificate's principal", ErrRevocation, r.Principal)
+	}
+	// Revoking a node's unused certificates is routine, and normally covers none that was seen.
+	known = slices.ContainsFunc(similar, func(c admin.Credential) bool { return Covers(r, c) || Revocation(r).OfNode() && matchesName(r, c) })
+	return []admin.RevokedCertificate{r}, known, nil
+}
+
+// matchesName is like Covers, but ignores the issue time.
+func matchesName(r admin.RevokedCertificate, c admin.Credential) bool {
+	return Covers(r, admin.Credential{Principal: c.Principal})
+}
+
+// Postdated returns revocations for the existing credentials that r names, but misses because
+// their issuer's clock was ahead.
+func (v Resolver) Postdated(r admin.RevokedCertificate) (all []admin.RevokedCertificate) {
+	r.Principal = authz.BareName(r.Principal)
+	for _, c := range v.credentials(r) {
+		if matchesName(r, c) && !Covers(r, c) {
+			all = append(all, admin.RevokedCertificate{Principal: c.Principal, Serial: c.Serial, Password: c.Password})
+		}
+	}
+	return all
+}
+
+// credentials returns the known certificates and passwords whose principals resemble r's.
+func (v Resolver) credentials(r admin.RevokedCertificate) []admin.Credential {
+	all := v.Find(r)
+	for _, list := range v.Lists {
+		for _, p := range list.Passwords {
+			all = append(all, admin.Credential{Principal: p.Principal, Password: p.ID, Issued: p.Issued})
+		}
+	}
+	return slices.DeleteFunc(all, func(c admin.Credential) bool { return !Revocation(r).Resembles(credential(c)) })
+}
+
+// names returns an undated credential for each principal in the lists that resembles r's.
+func (v Resolver) names(r admin.RevokedCertificate) (all []admin.Credential) {
+	add := func(principal string) {
+		if c := (admin.Credential{Principal: principal}); principal != "" && Revocation(r).Resembles(credential(c)) {
+			all = append(all, c)
+		}
+	}
+	for _, list := range v.Lists {
+		for _, rule := range list.Rules {
+			add(rule.Principal)
+		}
+		for _, usage := range list.Usage {
+			add(usage.Principal)
+		}
+		for _, revoked := range list.Revoked {
+			if revoked.Password != "" { // other entries may be earlier typos
+				add(revoked.Principal)
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,264 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/acledit"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/engine/authz"
+)
+
+// confirmInterval is how often nodes are asked whether they have applied a revocation.
+const confirmInterval = 200 * time.Millisecond
+
+func revokeCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "revoke PRINCIPAL [flags]",
+		Short: "Permanently revoke a client's or a node's credentials, for example after a key was stolen",
+		Long: `Revokes all certificates and passwords issued to a principal so far, or before --before. Later ones
+are accepted. A * at the end of PRINCIPAL matches any suffix, as in rules. With --serial, it
+revokes only one certificate. A revocation cannot be undone: try it with --dry-run.
+
+The command lists the connections that were closed. Their sessions expire after their TTL.
+
+node/n1 stands for the node n1, and node/* for all nodes. Without --before and --serial, the
+command then revokes all certificates that no member is using. So if a node's key was stolen, first
+renew its certificate. Revoking a certificate that a member is using disconnects it, and needs
+--yes. If nodes share a certificate, always use node/*.
+
+Exit codes: 0 all nodes of all clusters enforce the revocation; 64 it is invalid, or matches
+nothing known; 69 a node or a cluster has not confirmed it.`,
+		Example: `  lockstep acl revoke anns-laptop
+  lockstepd certs client anns-laptop      # her new certificate
+  lockstep acl revoke 'spiffe://example.org/ns/shop/*' --dry-run
+  lockstep acl revoke ci --serial 5F:0A:91`,
+		Args: cli.ExactArgs("PRINCIPAL"),
+	}
+	flags := addACLFlags(cmd)
+	serial := cmd.Flags().String("serial", "", "serial number of the only certificate to revoke, as openssl or your CA prints it")
+	before := cmd.Flags().String("before", "", "revoke what was issued before this time, such as 2026-01-31T12:00:00Z (default: now)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		flags.revoke = []admin.RevokedCertificate{{Principal: args[0], Serial: *serial}}
+		node, isNode := strings.CutPrefix(authz.BareName(args[0]), nodePrefix)
+		switch {
+		case cmd.Flags().Changed("serial"):
+			if *serial == "" || cmd.Flags().Changed("before") {
+				return cli.Usagef("lockstep acl revoke: --serial names one certificate: give its serial number, and omit --before")
+			}
+		case cmd.Flags().Changed("before"):
+			flags.revoke[0].Before, err = time.Parse(time.RFC3339, *before)
+			if err != nil {
+				return cli.Usagef("lockstep acl revoke: --before %s: want a time such as 2026-01-31T12:00:00Z", *before)
+			}
+		case isNode:
+			unused, err := unusedCertificates(cmd.Context(), conn, out, node)
+			if err != nil {
+				return err
+			}
+			flags.untilNow = len(unused) == 0
+			if len(unused) > 0 {
+				flags.revoke = unused
+			}
+		default:
+			flags.untilNow = true
+		}
+		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) { return now.ACL, nil })
+	}
+	return cmd
+}
+
+// revocation finds out what some revocations match in all clusters, and verifies their effect.
+type revocation struct {
+	*everywhere
+	resolver acledit.Resolver
+	// entries are the revocations to store. Those in unknown match nothing known.
+	entries, unknown []admin.RevokedCertificate
+	// seen has all responses to find, by cluster.
+	seen [][]admin.NodeCredentials
+}
+
+// newRevocation takes the ACL of each cluster, or nil for one that has failed.
+func newRevocation(ctx context.Context, e *everywhere, lists []*admin.Access) *revocation {
+	r := &revocation{everywhere: e, seen: make([][]admin.NodeCredentials, len(e.clusters))}
+	r.resolver = acledit.Resolver{
+		Lists: slices.DeleteFunc(slices.Clone(lists), func(list *admin.Access) bool { return list == nil }),
+		Find: func(wanted admin.RevokedCertificate) (all []admin.Credential) {
+			for _, n := range r.find(ctx, wanted) {
+				all = append(all, n.Credentials...)
+			}
+			return all
+		},
+	}
+	return r
+}
+
+func (r *revocation) find(ctx context.Context, wanted admin.RevokedCertificate) []admin.NodeCredentials {
+	found := make([][]admin.NodeCredentials, len(r.clusters))
+	r.step(ctx, func(ctx context.Context, i int, c *client.Cluster) (err error) {
+		found[i], err = admin.New(c).FindCredentials(ctx, wanted)
+		r.seen[i] = append(r.seen[i], found[i]...)
+		return err
+	})
+	return slices.Concat(found...)
+}
+
+// add resolves a revocation as the operator has typed it.
+func (r *revocation) add(ctx context.Context, typed admin.RevokedCertificate) error {
+	entries, known, err := r.resolver.Resolve(typed)
+	if err != nil {
+		return err
+	}
+	if entries[0].Password != "" {
+		r.find(ctx, entries[0]) // for its connections
+	}
+	r.entries = append(r.entries, entries...)
+	if !known {
+		r.unknown = append(r.unknown, entries[0])
+	}
+	return nil
+}
+
+// addUntilNow revokes everything that has been issued to a principal. Issue times have whole
+// seconds, so it covers the current second and waits for its end, after which new credentials work.
+func (r *revocation) addUntilNow(ctx context.Context, typed admin.RevokedCertificate) error {
+	var clocks []time.Time
+	for _, n := range r.find(ctx, admin.RevokedCertificate{}) {
+		if n.Responded {
+			clocks = append(clocks, n.Now)
+		}
+	}
+	slices.SortFunc(clocks, time.Time.Compare)
+	now := time.Now()
+	if median := (len(clocks) - 1) / 2; len(clocks) > 0 && clocks[median].After(now) { // this machine's clock is behind
+		now = clocks[median]
+	}
+	typed.Before = now.UTC().Truncate(time.Second).Add(time.Second)
+	secondEnds := time.After(typed.Before.Sub(now))
+	if err := r.add(ctx, typed); err != nil {
+		return err
+	}
+	if postdated := r.resolver.Postdated(r.entries[0]); len(postdated) > 0 {
+		r.entries, r.unknown = append(r.entries, postdated...), nil
+	}
+	<-secondEnds
+	return nil
+}
+
+func (r *revocation) covers(c admin.Credential) bool {
+	return slices.ContainsFunc(r.entries, func(entry admin.RevokedCertificate) bool { return acledit.Covers(entry, c) })
+}
+
+// disconnectsMember reports whether a member of a cluster is using a revoked certificate.
+func (r *revocation) disconnectsMember(cluster int) bool {
+	return slices.ContainsFunc(r.seen[cluster], func(n admin.NodeCredentials) bool {
+		return slices.ContainsFunc(n.Credentials, func(c admin.Credential) bool { return c.Own && r.covers(c) })
+	})
+}
+
+// connections returns the revoked connections that were open before the change.
+func (r *revocation) connections(out cli.Output) (all []render.Disconnected) {
+	listed, truncated := map[render.Disconnected]bool{}, false
+	for i, nodes := range r.seen {
+		for _, n := range slices.Backward(nodes) {
+			truncated = truncated || n.Truncated
+			for _, c := range n.Credentials {
+				d := render.Disconnected{Cluster: r.clusters[i].Name(), Node: n.Node, Principal: c.Principal, Serial: c.Serial, Password: c.Password}
+				if c.Connections > 0 && !listed[d] && r.covers(c) {
+					listed[d] = true
+					d.Connections = c.Connections
+					all = append(all, d)
+				}
+			}
+		}
+	}
+	if truncated {
+		out.Notef("too many credentials match to list them all.")
+	}
+	return all
+}
+
+// confirm waits until all nodes enforce the stored revocations, and reports what they have closed.
+func (r *revocation) confirm(ctx context.Context, out cli.Output) (closed []render.Disconnected, err error) {
+	if len(r.entries) == 0 {
+		return nil, nil
+	}
+	confirmed, errs := make([][]string, len(r.clusters)), make([]error, len(r.clusters))
+	r.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
+		confirmed[i], errs[i] = awaitNodes(ctx, c)
+		return nil // the cluster has the change
+	})
+	nodes := slices.Concat(confirmed...)
+	for _, d := range r.connections(out) {
+		if slices.Contains(nodes, d.Node) {
+			closed = append(closed, d)
+			out.Notef("closed %v", d)
+		}
+	}
+	if len(closed) == 0 && len(nodes) > 0 {
+		out.Notef("no matching connection was open on %s.", strings.Join(nodes, ", "))
+	}
+	return closed, errors.Join(errors.Join(errs...), r.checkComplete(ctx), r.unmatched())
+}
+
+// unmatched returns an error if a revocation matches nothing known. It is stored all the same,
+// because a stolen key may not have been used yet.
+func (r *revocation) unmatched() error {
+	if len(r.unknown) == 0 {
+		return nil
+	}
+	var names []string
+	for _, entry := range r.unknown {
+		names = append(names, render.Credentials(entry))
+	}
+	failure := &cli.Error{
+		Text: "this may stop no client, because no known credential matches: " + strings.Join(names, "; "),
+		Code: cli.ExitUsage,
+		Hint: "compare the spelling and case with lockstep sessions and lockstep passwords; " +
+			"if they are right, the revocation applies when the credential is first used",
+	}
+	if errors.Join(r.errs...) != nil { // the missing cluster may know it
+		failure.Code = cli.ExitUnavailable
+	}
+	return failure
+}
+
+// awaitNodes waits until all members enforce the cluster's current ACL, and returns those that do.
+func awaitNodes(ctx context.Context, c *client.Cluster) (confirmed []string, err error) {
+	pending := []string{"the nodes"}
+	now, err := admin.New(c).Access(ctx)
+	for err == nil {
+		var nodes []admin.NodeCredentials
+		nodes, err = admin.New(c).FindCredentials(ctx, admin.RevokedCertificate{})
+		if err != nil {
+			break
+		}
+		confirmed, pending = nil, nil
+		for _, n := range nodes {
+			if n.ACLVersion >= now.Version {
+				confirmed = append(confirmed, n.Node)
+			} else {
+				pending = append(pending, n.Node)
+			}
+		}
+		if len(pending) == 0 {
+			return confirmed, nil
+		}
+		<-time.After(confirmInterval)
+	}
+	return confirmed, &cli.Error{
+		Text: fmt.Sprintf("cluster %s has stored the revocation, but %s did not confirm it, and may still serve stale reads",
+			c.Name(), strings.Join(pending, ", ")),
+		Code: cli.ExitUnavailable,
+		Hint: "a node applies it when it reconnects; to see which nodes are up: lockstep status",
+	}
+}

@@ -1,0 +1,51 @@
+package peers
+
+import (
+	"maps"
+
+	"lockstep/transport"
+)
+
+// maxSeen is the size of one generation of seenCredentials.
+const maxSeen = 4096
+
+// Credential has the fields of a transport.Peer that identify its certificate or password.
+type Credential struct {
+	Principal, Serial string
+	// Issued is in seconds since 1970.
+	Issued int64
+}
+
+func credentialOf(peer transport.Peer) Credential {
+	return Credential{Principal: peer.Principal, Serial: peer.Serial, Issued: peer.Issued.Unix()}
+}
+
+// seenCredentials remembers recently used credentials, so that an operator can be told when a
+// revocation matches none. All values are 0.
+type seenCredentials struct {
+	recent, older map[Credential]int
+}
+
+func (s *seenCredentials) add(peer transport.Peer) {
+	if s.recent == nil || len(s.recent) == maxSeen {
+		s.older, s.recent = s.recent, map[Credential]int{}
+	}
+	s.recent[credentialOf(peer)] = 0
+}
+
+// Credentials returns the number of open connections for each recently used credential.
+func (m *Manager) Credentials() map[Credential]int {
+	all := map[Credential]int{}
+	m.mu.Lock()
+	maps.Copy(all, m.seen.older)
+	maps.Copy(all, m.seen.recent)
+	m.mu.Unlock()
+	counted := map[transport.Peer]bool{} // a gateway may admit several clients for one connection
+	for _, conn := range m.accepted() {
+		if peer := conn.Peer(); !counted[peer] && m.revoked(peer) == "" {
+			counted[peer] = true
+			all[credentialOf(peer)]++
+		}
+	}
+	return all
+}

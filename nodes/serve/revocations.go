@@ -1,0 +1,132 @@
+package serve
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/engine/authz"
+	"lockstep/transport"
+)
+
+const (
+	// maxClockSkew is how far an operator's clock may be ahead before a time counts as the future.
+	maxClockSkew = 5 * time.Minute
+	// maxCredentialBytes limits a node's response, which shares a stream with quorum checks.
+	maxCredentialBytes = 32 << 10
+)
+
+func credentialOf(peer transport.Peer) authz.Credential {
+	if id, presented := passwordOf(peer); presented {
+		return authz.Credential{Principal: peer.Principal, Password: id, Issued: peer.Issued.Unix()}
+	}
+	return authz.Credential{Principal: peer.Principal, Serial: peer.Serial, Issued: peer.Issued.Unix()}
+}
+
+// setACL proposes an access control list, unless its revocations would lock out operators or nodes.
+func setACL(q *request) {
+	q.runAsync(func() {
+		if rejected := q.checkRevocations(q.command.(*engine.SetACL)); rejected != nil {
+			q.reject(rejected)
+			return
+		}
+		_ = q.propose()
+	})
+}
+
+// checkRevocations ensures that one operator and a quorum remain, and that new credentials will
+// work. Revocations are permanent, so AllowLockout overrides none of this.
+func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
+	added := &authz.List{Revoked: q.server.ACL().Missing(c.List.Revoked)}
+	invalid := func(format string, args ...any) *engine.Rejected {
+		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: fmt.Sprintf(format, args...)}
+	}
+	for _, r := range added.Revoked {
+		if r.Before > q.server.clocks.Wall().Add(maxClockSkew).Unix() {
+			return invalid("the revocation of %.256q is dated in the future, so it would also reject new credentials: use an earlier time",
+				r.Principal)
+		}
+	}
+	// A password may revoke itself, as after a leak.
+	if by, revoked := added.Revokes(credentialOf(q.conn.client)); revoked && by.Password == "" {
+		return invalid("this would permanently revoke the credential that you are using (%q, issued at %s): "+
+			"switch to a new one, and revoke only those issued before it", q.Principal(), q.conn.client.Issued.UTC().Format(time.RFC3339))
+	}
+	if why := q.server.operators.WouldCutOff(q.ctx, added, c.AllowLockout); why != "" {
+		return &engine.Rejected{Reason: engine.ReasonLockout, Detail: why}
+	}
+	return nil
+}
+
+func checkGetACL(f *lockstepv1.ClientFrame) string {
+	find := f.GetGetAcl().GetFind()
+	return cmp.Or(checkText("principal", find.GetPrincipal(), engine.MaxPrincipalBytes),
+		checkText("serial number or password ID", find.GetSerial()+find.GetPassword(), engine.MaxPrincipalBytes))
+}
+
+// collectCredentials calls FindCredentials on all members, and waits for at most statusTimeout.
+func (s *Server) collectCredentials(find *lockstepv1.RevokedCertificate) []*lockstepv1.NodeCredentials {
+	members := s.nodes()
+	all := make([]*lockstepv1.NodeCredentials, len(members))
+	var asking sync.WaitGroup
+	for i, m := range members {
+		asking.Go(func() {
+			all[i] = cmp.Or(s.credentialsAt(m.GetNode(), find), &lockstepv1.NodeCredentials{Node: m.GetNode()})
+		})
+	}
+	asking.Wait()
+	return all
+}
+
+// credentialsAt returns nil if the node is unresponsive.
+func (s *Server) credentialsAt(node string, find *lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
+	if node == s.id.Node {
+		return s.FindCredentials(find)
+	}
+	timer := s.clocks.Mono.NewTimer(s.statusTimeout())
+	defer timer.Stop()
+	response := make(chan *lockstepv1.NodeCredentials, 1)
+	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_FindCredentials{FindCredentials: find}}
+	s.asker.Ask(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetCredentials() })
+	select {
+	case found := <-response:
+		return found
+	case <-timer.Chan():
+		return nil
+	}
+}
+
+// FindCredentials implements peerrpc.Responder.
+func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
+	out := &lockstepv1.NodeCredentials{Node: s.id.Node, Responded: true, AclVersion: s.ACLVersion(), NowNs: s.clocks.Wall().UnixNano()}
+	s.peers.DropRevoked() // after reading the version, so that the response confirms it
+	wanted := authz.Revoked{Principal: find.GetPrincipal(), Serial: find.GetSerial(), Password: find.GetPassword()}
+	add := func(c authz.Credential, connections int, own bool) {
+		if wanted.Resembles(c) {
+			out.Credentials = append(out.Credentials, &lockstepv1.Credential{
+				Principal: c.Principal, Serial: c.Serial, Password: c.Password, Issued: c.Issued, Connections: uint32(connections), Own: own,
+			})
+		}
+	}
+	for c, connections := range s.peers.Credentials() {
+		add(credentialOf(transport.Peer{Principal: c.Principal, Serial: c.Serial, Issued: time.Unix(c.Issued, 0)}), connections, false /* own */)
+	}
+	slices.SortFunc(out.GetCredentials(), func(a, b *lockstepv1.Credential) int {
+		return cmp.Or(cmp.Compare(b.GetConnections(), a.GetConnections()), cmp.Compare(b.GetIssued(), a.GetIssued()))
+	})
+	for proto.Size(out) > maxCredentialBytes {
+		out.Credentials = out.GetCredentials()[:len(out.GetCredentials())/2]
+		out.Truncated = true
+	}
+	if s.certificates != nil {
+		own := s.certificates()
+		add(authz.Credential{Principal: "node/" + s.id.Node, Serial: own.GetSerial(), Issued: own.GetIssuedS()}, 0, true /* own */)
+	}
+	return out
+}
