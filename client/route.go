@@ -29,6 +29,8 @@ type routed struct {
 	wait time.Duration
 	// stays is set if no other cluster may get the request while its outcome is in doubt.
 	stays bool
+	// last is the rejection of the previous attempt, or nil.
+	last *Error
 	// failIfMoving disables retries after ReasonMoving.
 	failIfMoving bool
 
@@ -82,21 +84,18 @@ func (c *Client) owner(path string) (*Cluster, error) {
 func route(ctx context.Context, t Target, q routed, try func(ctx context.Context, cluster *Cluster, wait time.Duration) error) error {
 	home := t.homeCluster()
 	q.began = home.mono().Now()
-	var last *Error
 	for wait := q.wait; ; wait = remainingWait(q.wait, home.mono().Since(q.began)) {
 		cluster, err := t.owner(q.path)
 		if err != nil {
 			return withOp(q.op, q.path, err)
 		}
 		err = t.attempt(ctx, cluster, q, func(ctx context.Context) error { return try(ctx, cluster, wait) })
-		cutShort := ctx.Err() != nil && errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown)
-		if cutShort && last != nil && last.Reason == ReasonMoving {
-			return q.unserved(ctx, last) // the time went into the earlier attempts
+		if q.expiredWhileUnserved(ctx, err) {
+			return q.unserved(ctx, q.last)
 		}
 		if !t.follow(ctx, cluster, q.path, err) || q.failIfMoving && errors.Is(err, ReasonMoving) {
 			return cluster.blame(err)
 		}
-		last, _ = errors.AsType[*Error](cluster.blame(err))
 		if err := q.pause(ctx, home, cluster.blame(err)); err != nil {
 			return err
 		}
@@ -175,6 +174,7 @@ func remainingWait(wait, elapsed time.Duration) time.Duration {
 // pause waits before the next attempt. It returns an error if the time of the request is over. why is the *Error of the last one.
 func (q *routed) pause(ctx context.Context, c *Cluster, why error) error {
 	rejection, _ := errors.AsType[*Error](why)
+	q.last = rejection
 	if rejection.Reason == ReasonMoved && !q.redirected {
 		q.redirected = true
 		return nil
@@ -205,6 +205,13 @@ func (q *routed) pause(ctx context.Context, c *Cluster, why error) error {
 	case <-ctx.Done():
 		return q.unserved(ctx, rejection)
 	}
+}
+
+// expiredWhileUnserved reports whether an attempt failed only because the earlier ones, which found
+// the path without an owner, had used up the time.
+func (q *routed) expiredWhileUnserved(ctx context.Context, err error) bool {
+	cutShort := ctx.Err() != nil && errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown)
+	return cutShort && q.last != nil && q.last.Reason == ReasonMoving
 }
 
 // unserved returns the error of a request whose time has ended during a move.

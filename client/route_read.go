@@ -68,6 +68,9 @@ func (g gathering[A]) gatherFromOwners(ctx context.Context, c *Client) ([]share[
 		}
 		var why error = errRerouted
 		for _, s := range shares {
+			if q.expiredWhileUnserved(ctx, s.err) {
+				return nil, q.unserved(ctx, q.last)
+			}
 			if s.err != nil && !c.follow(ctx, s.from, prefix, s.err) {
 				return nil, s.err
 			}

@@ -147,5 +147,10 @@ func TestReadThatRunsOutOfTimeNamesTheUnconfirmedCluster(t *testing.T) {
 		defer cancel()
 		_, err := c.Value(ctx, "/x")
 		require.ErrorContains(t, err, "inactive")
+
+		ctx, cancel = context.WithTimeout(t.Context(), 1060*time.Millisecond)
+		defer cancel()
+		_, err = c.ListLocks(ctx, "/").Collect()
+		require.ErrorContains(t, err, "inactive")
 	})
 }
