@@ -105,6 +105,18 @@ func TestOldClusterThatReturns(t *testing.T) {
 	})
 }
 
+func TestPredecessorOfARemovedClusterIsReported(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.Clusters["b"].Crash("b1")
+		b.startElsewhere("b", "x")
+		require.NoError(t, b.activateAt("a", "b", "x1:1"))
+		require.NoError(t, b.Operator.Remove(t.Context(), "b", "", federation.MoveOptions{}))
+		b.Clusters["b"].Restart("b1")
+		b.Clusters["b"].Leader()
+		require.Equal(t, []string{"cluster b was replaced, but the old one is still active at b1:1"}, b.conflicts("a"))
+	})
+}
+
 func TestOldNodeWithoutQuorumPreventsActivation(t *testing.T) {
 	inBedWith(t, nodestest.Config{Nodes: 3}, func(t *testing.T, b *bed) {
 		b.Clusters["b"].Crash("b1")

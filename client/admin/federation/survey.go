@@ -53,9 +53,7 @@ func (v *survey) extend(ctx context.Context, clusters ...routes.Cluster) {
 		}
 	}
 	for _, c := range clusters {
-		if c.State() != routes.Removed {
-			add(c.Name, c.AllAddresses())
-		}
+		add(c.Name, c.AllAddresses()) // a removed cluster may have a predecessor too
 	}
 	for _, c := range backend.Of(v.home).Configured() {
 		add(c.Name, c.Endpoints)
