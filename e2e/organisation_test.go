@@ -170,6 +170,7 @@ func (o organisation) intrude(t *testing.T, node, who, pattern, reason string) {
 		"serve", "--config", o.Layout().Config("n1"), "--node", node, "--listen", address, "--admin-listen=", "--data", t.TempDir(),
 		"--members", "n1=" + victim.Address + "," + node + "=" + address, "--tls-nodes", pattern + ",dns:*.locks.example.com",
 		"--tls-ca", o.dir + "/mounted/ca.crt", "--tls-certificate", files + "/tls.crt", "--tls-key", files + "/tls.key",
+		"--tls-clients=cn:operator",
 	}})
 	defer p.Kill(t)
 	harness.Eventually(t, reason, func() bool { return strings.Contains(o.Must(t, "history", "--action", "connection-rejected"), reason) })
@@ -186,7 +187,7 @@ func (o organisation) rejectsARestoreWhileItRuns(t *testing.T) {
 	t.Helper()
 	o.Must(t, "backup", "save", o.dir+"/backup")
 	clientScript(t, o.dir, `sed 's|ca.pem|mounted/ca.crt|; s|node.pem|mounted/nodes/tls.crt|; s|node-key.pem|mounted/nodes/tls.key|' `+
-		o.Layout().Config("n1")+` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]" }' > node.yaml`)
+		o.Layout().Config("n1")+` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]\n  clients: [cn:operator]" }' > node.yaml`)
 	code, output := harness.RunLockstepd(t, "backup", "restore", o.dir+"/backup", "--config", o.dir+"/node.yaml")
 	assert.NotZero(t, code)
 	assert.Contains(t, output, "n1, n2, n3; if they still have a quorum")

@@ -240,7 +240,7 @@ userID: 1000680000
 onePerMachine: false
 tls: {source: secret, secrets: {nodes: %[1]s-nodes, operator: %[1]s-operator}}
 storage: {data: {class: fast}}
-config: {tls: {server-name: locks.example.test}, raft: {snapshot-threshold: 1000000}}
+config: {tls: {server-name: locks.example.test, clients: ["cn:*"]}, raft: {snapshot-threshold: 1000000}}
 networkPolicy: {enabled: true, monitoring: [{namespaceSelector: {}}]}
 monitoring: {dashboard: true}
 `, r.name))

@@ -18,7 +18,10 @@ func TestValues(t *testing.T) {
 		says     string
 	}{
 		{"tls.source=cert-manager", true, "selfSigned: {}"},
-		{"tls.source=cert-manager,tls.issuerRef.name=ours", true, `issuerRef: {"name":"ours"}`},
+		{"tls.source=cert-manager,tls.issuerRef.name=ours", false, "set config.tls.clients"},
+		{"tls.source=secret,tls.secrets.nodes=a,tls.secrets.operator=b", false, "set config.tls.clients"},
+		{"tls.source=generated", true, "- cn:*"},
+		{"tls.source=cert-manager,tls.issuerRef.name=ours,config.tls.clients={cn:operator}", true, `issuerRef: {"name":"ours"}`},
 		{"monitoring.serviceMonitor=true", true, "honorLabels: true"},
 		{"monitoring.prometheusRule=true", true, "alert: LockstepNoLeader"},
 		{"replicas=5", true, "minAvailable: 3"},
@@ -26,7 +29,7 @@ func TestValues(t *testing.T) {
 		{"replicas=2", false, "replicas"},
 		{"replicaCount=5", false, "replicaCount"},
 		{"image.tag=latest", false, "tag"},
-		{"tls.source=secret", false, "must name a Secret"},
+		{"tls.source=secret,config.tls.clients={cn:operator}", false, "must name a Secret"},
 		{"config.data=/tmp", false, "the chart sets config.data itself"},
 		{"config.admin.listen=:80", false, "the chart sets config.admin.listen itself"},
 		{"restore.claim=backups", false, "needs stopped=true"},

@@ -74,16 +74,19 @@ func LoadNode(bundle []byte, own Pair, wall func() time.Time, naming Naming, nod
 	if !isNodeID(node) {
 		return nil, fmt.Errorf("%w: %q is not a node ID", ErrName, node)
 	}
-	c, err := load(bundle, own, wall, naming)
+	c, err := load(bundle, own, wall, naming.withDefaults())
 	if err != nil {
 		return nil, err
 	}
+	if err := naming.checkExplicit(c.cas); err != nil {
+		return nil, err
+	}
 	leaf := c.certificate.Leaf
-	c.Principal, c.Node, err = naming.identify(leaf, node)
+	c.Principal, c.Node, err = c.naming.identify(leaf, node)
 	if err := cmp.Or(err, checkUsable(leaf)); err != nil {
 		return nil, fmt.Errorf("%s: %w", cmp.Or(own.File, "certificate"), err)
 	}
-	if nodeInCommonName(leaf) == node && slices.Equal(naming.nodesIn(namesOf(leaf)), []string{node}) {
+	if nodeInCommonName(leaf) == node && slices.Equal(c.naming.nodesIn(namesOf(leaf)), []string{node}) {
 		return c, nil
 	}
 	// With the same reset key, one node would tell anybody how to end the connections of another (RFC 9000, section 21.11).

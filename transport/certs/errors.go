@@ -15,6 +15,8 @@ var (
 	ErrKind = errors.New("certificate is of the wrong kind")
 	// ErrNoIdentity is returned for a certificate that names neither a principal nor a node.
 	ErrNoIdentity = errors.New("certificate names neither a principal nor a node")
+	// ErrNamingRequired is returned by LoadNode if an external CA is trusted without naming rules.
+	ErrNamingRequired = errors.New("an external CA requires explicit naming rules")
 	// ErrNoCertificate is returned when the peer showed no certificate.
 	ErrNoCertificate = errors.New("certificate missing: the peer did not present one")
 	// ErrKey is returned for a private key that does not belong to the certificate.

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -64,6 +65,12 @@ func Issued(cert *x509.Certificate) time.Time {
 // builtIn reports whether a CA has the kind of name that NewCA gives.
 func builtIn(ca pkix.Name) bool {
 	return len(ca.Organization) == 1 && ca.CommonName == ca.Organization[0]+caSuffix
+}
+
+// isExternal reports whether a CA differs from those that NewCA creates. The name is not enough: a
+// built-in CA is also a root that cannot have intermediate CAs.
+func isExternal(ca *x509.Certificate) bool {
+	return !builtIn(ca.Subject) || !ca.MaxPathLenZero || !bytes.Equal(ca.RawSubject, ca.RawIssuer)
 }
 
 // CheckPrincipal returns an error that wraps ErrName if the built-in CA gives no client this name.

@@ -11,7 +11,7 @@ import (
 const anyNode = "*"
 
 // Naming says how certificates name nodes and principals. An organisation's CA issues certificates for many purposes,
-// so its signature alone says little.
+// so its signature alone says little. Nodes and Clients may be nil only if every trusted CA is built in.
 type Naming struct {
 	// Nodes match the names of nodes. The "*" stands for the node's ID. A certificate that has the pattern itself as a name,
 	// with or without a "*", names every node. A certificate that names a node is never that of a client.
@@ -28,6 +28,35 @@ func DefaultNaming() Naming {
 	return Naming{
 		Nodes: []Pattern{commonName + nodePrefix + "*"}, Clients: []Pattern{commonName + "*", spiffeID + "*"}, ServerName: NodeServerName,
 	}
+}
+
+// withDefaults fills in the rules that are not set.
+func (n Naming) withDefaults() Naming {
+	if n.Nodes == nil {
+		n.Nodes = DefaultNaming().Nodes
+	}
+	if n.Clients == nil {
+		n.Clients = DefaultNaming().Clients
+	}
+	return n
+}
+
+// checkExplicit returns an ErrNamingRequired if a default rule would apply to an external CA. The
+// defaults accept any common name, which many CAs sign without checking it.
+func (n Naming) checkExplicit(cas []*x509.Certificate) error {
+	var missing []string
+	if n.Nodes == nil {
+		missing = append(missing, "tls.nodes")
+	}
+	if n.Clients == nil {
+		missing = append(missing, "tls.clients")
+	}
+	external := slices.IndexFunc(cas, isExternal)
+	if external < 0 || len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %s was not created by `lockstepd certs`; set %s, then restart the node (see docs/certificates.md)",
+		ErrNamingRequired, nameOf(cas[external]), strings.Join(missing, " and "))
 }
 
 // identify returns the principal of a certificate, and its node if it names any. claimed is the node that its holder says it is, or "".
@@ -85,7 +114,7 @@ func (n Naming) Admits(principal string) bool {
 	if strings.HasPrefix(principal, spiffeID) {
 		names = []string{principal}
 	}
-	_, err := n.principalIn(names)
+	_, err := n.withDefaults().principalIn(names)
 	return err == nil
 }
 

@@ -319,3 +319,27 @@ func FuzzIdentity(f *testing.F) {
 		require.True(t, !strings.HasPrefix(principal, "spiffe://") || principal == cert.URIs[0].String())
 	})
 }
+
+func TestExternalCARequiresNamingRules(t *testing.T) {
+	validity := certs.Validity{Now: now, For: time.Hour}
+	builtIn, err := certs.NewCA("test", validity)
+	require.NoError(t, err)
+	pair, err := builtIn.IssueNode("n1", nil, validity)
+	require.NoError(t, err)
+	load := func(extraCA []byte, nodes, clients []certs.Pattern) error {
+		rules := certs.Naming{Nodes: nodes, Clients: clients, ServerName: certs.NodeServerName}
+		_, err := certs.LoadNode(slices.Concat(certs.EncodeBundle(builtIn.Bundle()), extraCA), pair, wall, rules, "n1")
+		return err
+	}
+	require.NoError(t, load(nil, nil, nil))
+
+	root, issuing, _ := newOrganisation(t)
+	lookalike := holder{}.issue(t, "", isCA, func(c *x509.Certificate) { c.Subject = builtIn.Certificate().Subject })
+	explicit := certs.DefaultNaming()
+	for name, ca := range map[string]holder{"root": root, "intermediate": issuing, "root with a built-in name": lookalike} {
+		assert.ErrorIs(t, load(ca.bundle(), nil, nil), certs.ErrNamingRequired, name)
+		assert.ErrorContains(t, load(ca.bundle(), explicit.Nodes, nil), "set tls.clients,", name)
+		assert.ErrorContains(t, load(ca.bundle(), nil, explicit.Clients), "set tls.nodes,", name)
+		assert.NoError(t, load(ca.bundle(), explicit.Nodes, explicit.Clients), name)
+	}
+}

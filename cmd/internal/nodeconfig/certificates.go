@@ -32,11 +32,11 @@ func (t TLS) Load(files certreload.Files, node string) (*certs.Credentials, erro
 
 func (c *checker) naming() {
 	naming := c.loaded.TLS.Naming
-	c.check("tls.nodes", len(naming.Nodes) > 0, "is empty: set a pattern such as dns:*.locks.example.com")
+	c.check("tls.nodes", naming.Nodes == nil || len(naming.Nodes) > 0, "is empty: set a pattern such as dns:*.locks.example.com")
 	for _, pattern := range naming.Nodes {
 		c.verdict("tls.nodes", pattern.CheckForNodes())
 	}
-	c.check("tls.clients", len(naming.Clients) > 0, "is empty: set a pattern such as cn:*")
+	c.check("tls.clients", naming.Clients == nil || len(naming.Clients) > 0, "is empty: set a pattern such as dns:*.apps.example.com")
 	for _, pattern := range naming.Clients {
 		c.verdict("tls.clients", pattern.Check())
 	}
@@ -47,7 +47,7 @@ func (c *checker) naming() {
 type patterns []certs.Pattern
 
 func (v *patterns) Set(s string) error {
-	*v = nil
+	*v = patterns{} // nil would select the default
 	if s == "" {
 		return nil
 	}

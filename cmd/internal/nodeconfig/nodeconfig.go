@@ -112,7 +112,7 @@ func Default() Settings {
 	node, files := nodes.DefaultConfig(), disk.DefaultConfig()
 	s := Settings{Cluster: "lockstep", Listen: "127.0.0.1:7411", Admin: Admin{Listen: "127.0.0.1:7421"}, Raft: node.Config}
 	s.Transport, s.Redis.Databases = transport.Auto, 16
-	s.TLS.Naming = certs.DefaultNaming()
+	s.TLS.ServerName = certs.NodeServerName
 	s.Alerts.Ignore = []string{"/elections", "/rates"}
 	s.Log.Level, s.Log.Format = slog.LevelInfo, FormatText
 	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour

@@ -28,9 +28,9 @@ func options(s *Settings) *pflag.FlagSet {
 		"PEM file of this node's certificate, followed by its issuing CAs")
 	f.StringVar(&s.TLS.Key, "tls-key", s.TLS.Key, "PEM file of this node's private key")
 	f.Var((*patterns)(&s.TLS.Nodes), "tls-nodes",
-		"names that make a certificate a node's, as cn:NAME, dns:NAME or spiffe://ID, with a * for the node's ID; see docs/certificates.md")
+		"node certificate names, as cn:NAME, dns:NAME or spiffe://ID, with * for the node ID; required with an external CA")
 	f.Var((*patterns)(&s.TLS.Clients), "tls-clients",
-		"names that make a certificate a client's, in the same forms; the first name that matches is the principal")
+		"client certificate names, in the same forms; the first match is the principal; required with an external CA")
 	f.StringVar(&s.TLS.ServerName, "tls-server-name", s.TLS.ServerName,
 		"DNS name in the certificates of all nodes; if you change it, set server-name for clients, too")
 	f.Var((*principals)(&s.HTTP.Origins), "http-origins",

@@ -28,6 +28,7 @@ tls:
   # generated: Helm creates a CA and the certificates. Not for `helm template` or Argo CD, which would create new ones each time.
   # cert-manager: cert-manager issues and renews the certificates.
   # secret: you provide them.
+  # With secret or issuerRef, you must also list the accepted client names in config.tls.clients.
   source: generated
   # How long the certificates of nodes and clients are valid.
   days: 730

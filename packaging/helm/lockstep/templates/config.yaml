@@ -32,6 +32,12 @@ tls:
   {{- end }}
 {{- end }}
 {{- $defaults := dict "admin" (dict "principals" (list "prometheus")) }}
+{{- if or (eq .Values.tls.source "generated") (and (eq .Values.tls.source "cert-manager") (not .Values.tls.issuerRef)) }}
+  {{- /* This CA signs only for this release. */}}
+  {{- $defaults = set $defaults "tls" (dict "clients" (list "cn:*")) }}
+{{- else if not (dig "tls" "clients" "" (.Values.config | default dict)) }}
+  {{- fail "an external CA requires explicit naming rules: set config.tls.clients (see docs/kubernetes.md)" }}
+{{- end }}
 {{- merge $fixed (deepCopy (.Values.config | default dict)) $defaults | toYaml }}
 {{- end -}}
 
