@@ -23,7 +23,8 @@ import (
 )
 
 // TestCAReplacedTwelveTimesUnderLoad follows docs/run.md. No client may notice anything:
-// neither one that stays connected, nor one that starts in between.
+// neither one that stays connected, nor one that starts in between. Every second rotation starts
+// with the loss of the CA directory.
 func TestCAReplacedTwelveTimesUnderLoad(t *testing.T) {
 	testenv.Slow(t, "runs a long load")
 	const replacements, clients = 12, 8
@@ -82,10 +83,17 @@ func TestCAReplacedTwelveTimesUnderLoad(t *testing.T) {
 	for _, n := range c.Nodes {
 		folders = append(folders, filepath.Join(c.Data, n.Name))
 	}
+	keyLost := false
 	// step runs a command, renews all certificates, and waits until the nodes use them.
 	step := func(name string, done func(*admin.Certificates) bool) {
 		run("ca", name, "--dir", pki)
-		run(append([]string{"renew", "--ca-dir", pki}, folders...)...)
+		if keyLost && name == "add" {
+			for _, dir := range folders {
+				clientScript(t, dir, "cp ../pki/ca.pem next; mv next ca.pem")
+			}
+		} else {
+			run(append([]string{"renew", "--ca-dir", pki}, folders...)...)
+		}
 		for _, n := range c.Nodes {
 			n.Process.Signal(t, syscall.SIGHUP)
 		}
@@ -99,7 +107,11 @@ func TestCAReplacedTwelveTimesUnderLoad(t *testing.T) {
 	first := c.Status(c.Nodes[0]).Certificates.Issuer
 	former := first
 	began := time.Now()
-	for range replacements {
+	for i := range replacements {
+		keyLost = i%2 == 1
+		if keyLost {
+			clientScript(t, c.Data, "rm -r pki; mkdir pki; cp n1/ca.pem pki")
+		}
 		before := rounds.Load()
 		step("add", func(now *admin.Certificates) bool { return len(now.CAs) == 2 && now.Issuer == former })
 		step("use", func(now *admin.Certificates) bool { return now.Issuer != former })

@@ -107,7 +107,7 @@ func (k *key) isPowerless(to string) {
 	}
 }
 
-func TestKeyOfANodeThatIsNoMemberOpensNothing(t *testing.T) {
+func TestNodesRejectTheKeyOfANonMember(t *testing.T) {
 	notes := new(nodestest.Notes)
 	inCluster(t, nodestest.Config{Audit: notes}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newGuest(t, c, "holder", c.Leader())

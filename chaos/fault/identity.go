@@ -28,7 +28,7 @@ var identityKinds = []Kind{
 	},
 	{
 		Name: "stolen-key", Family: membership, Needs: CanIntrude | CanLie, MinDuration: time.Second,
-		Tests: keyOpensNothing,
+		Tests: nonMemberRejected,
 		Does: "somebody with the key of a node that is not a member claims to have the newest log, " +
 			"and asks for everything that nodes give each other",
 		Heals: "the key is not used any more",

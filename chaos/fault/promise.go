@@ -43,8 +43,8 @@ var (
 		"its gateways have closed."}
 	waitersAreServed = Promise{14, "liveness", "Every waiter is granted or rejected, provided that holders release " +
 		"their locks, or die and lose them (12)."}
-	keyOpensNothing = Promise{16, "single-history", "the key of a node that is not a member opens nothing"}
-	notOutvoted     = Promise{18, "single-history", "If the member list of new nodes names a member of a running " +
+	nonMemberRejected = Promise{16, "single-history", "nodes reject the key of a node that is not a member"}
+	notOutvoted       = Promise{18, "single-history", "If the member list of new nodes names a member of a running " +
 		"cluster, the new nodes cannot outvote that cluster."}
 	oneClusterPerDisk = Promise{18, "single-history", "A disk belongs to one cluster forever."}
 	copiesDoNotVote   = Promise{18, "single-history", "A member that returns with a wiped disk or an old copy of its " +

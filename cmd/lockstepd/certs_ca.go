@@ -31,6 +31,9 @@ run "lockstepd certs renew" and copy the folders to their machines:
   2. lockstepd certs ca use     lets it issue all certificates from now on
   3. lockstepd certs ca drop    stops trusting the former CA
 
+If ca-key.pem is lost, the steps are the same, but after step 1 copy only ca.pem instead of
+renewing. If the whole directory is lost, first create it with a copy of any node's ca.pem.
+
 It is safe to repeat each step. docs/run.md says how to check that a step is complete.`,
 		Example: "  lockstepd certs ca --dir pki",
 		Args:    cmdline.NoSubcommand,
@@ -47,7 +50,8 @@ func caAdd(stdout io.Writer, dir *string) *cobra.Command {
 		Use:   "add",
 		Short: "Create the next CA, which issues no certificates yet",
 		Long: `Creates the next CA of the same cluster. From now on, all folders that "lockstepd certs"
-writes contain both CAs. The command does nothing if there are already two.`,
+writes contain both CAs. The command does nothing if a rotation is in progress. It does not
+need the old CA key.`,
 		Example: "  lockstepd certs ca add --dir pki",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -124,6 +128,11 @@ func showCAs(stdout io.Writer, dir, said string) error {
 	}
 	next := ""
 	switch {
+	case all[len(all)-1].State == pki.KeyMissing:
+		next = "Next: restore the missing key, or run \"lockstepd certs ca add\" to replace the CA.\n"
+	case !states[pki.Issuing]:
+		next = "Next: copy ca.pem from this directory to every node and client. When all of them trust the new CA, run\n" +
+			"\"lockstepd certs ca use\". No certificates can be issued until then.\n"
 	case states[pki.Next]:
 		next = "Next: run \"lockstepd certs renew\" and copy the folders to all machines. When all nodes and clients trust both\n" +
 			"CAs, run \"lockstepd certs ca use\".\n"

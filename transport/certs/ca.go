@@ -102,11 +102,14 @@ func (a *CA) Certificate() *x509.Certificate { return a.cert }
 func (a *CA) Bundle() []*x509.Certificate { return a.bundle }
 
 // Cluster returns the name of the cluster that the CA was created for.
-func (a *CA) Cluster() (string, error) {
-	if len(a.cert.Subject.Organization) == 0 {
+func (a *CA) Cluster() (string, error) { return ClusterOf(a.cert) }
+
+// ClusterOf returns the cluster name in a CA certificate.
+func ClusterOf(ca *x509.Certificate) (string, error) {
+	if len(ca.Subject.Organization) == 0 {
 		return "", fmt.Errorf("%w: the CA's certificate has no cluster name", ErrName)
 	}
-	return a.cert.Subject.Organization[0], nil
+	return ca.Subject.Organization[0], nil
 }
 
 // Pair encodes the CA's own certificate and its key. Only those who issue certificates need the key.

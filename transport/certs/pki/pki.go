@@ -43,8 +43,14 @@ const (
 // ErrExists is returned if a file exists and would be overwritten.
 var ErrExists = errors.New("file already exists")
 
+// errKeyMissing is returned by CA if the directory has CA certificates, but no CAKeyFile.
+var errKeyMissing = errors.New("cannot issue certificates without the CA key")
+
 // Init creates the CA of a cluster in dir.
 func Init(dir, cluster string, validity certs.Validity) error {
+	if _, err := CA(dir); errors.Is(err, errKeyMissing) { // a new key would not match CAFile
+		return fmt.Errorf("%w: %s: %w", ErrExists, filepath.Join(dir, CAFile), err)
+	}
 	ca, err := certs.NewCA(cluster, validity)
 	if err != nil {
 		return err
@@ -61,15 +67,20 @@ func Init(dir, cluster string, validity certs.Validity) error {
 func CA(dir string) (*certs.CA, error) {
 	cert, err := os.ReadFile(filepath.Join(dir, CAFile))
 	if err != nil {
-		return nil, fmt.Errorf("no certificate authority in %s (to create one: `lockstepd certs init`): %w", dir, err)
+		return nil, fmt.Errorf("no certificate authority in %s (for a new cluster, run `lockstepd certs init`; "+
+			"if the directory is lost, see `lockstepd certs ca --help`): %w", dir, err)
 	}
 	key, err := os.ReadFile(filepath.Join(dir, CAKeyFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("%w: %w; if it is lost, run `lockstepd certs ca add`, copy %s to every node and client, "+
+			"then run `lockstepd certs ca use`", errKeyMissing, err, filepath.Join(dir, CAFile))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the CA's key, which is needed to issue certificates: %w", err)
 	}
 	ca, err := certs.LoadCA(certs.Pair{Cert: cert, Key: key})
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", dir, err)
+		return nil, fmt.Errorf("%s: %w; if %s is damaged, move it away and see `lockstepd certs ca --help`", dir, err, CAKeyFile)
 	}
 	return ca, nil
 }

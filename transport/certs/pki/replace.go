@@ -34,6 +34,8 @@ const (
 	Issuing State = "issues certificates"
 	// Former CAs have issued certificates that may still be in use.
 	Former State = "former"
+	// KeyMissing CAs are trusted, but cannot issue certificates, and have not been replaced yet.
+	KeyMissing State = "key missing"
 )
 
 // Listed is a CA of a cluster.
@@ -43,38 +45,62 @@ type Listed struct {
 	State    State
 }
 
+// readCAs returns the CA certificates in dir, oldest first, and the index of the issuing CA. The
+// index is -1 if its key is lost: a rotation signs nothing with the old key.
+func readCAs(dir string) (bundle []*x509.Certificate, issuing int, err error) {
+	a, err := CA(dir)
+	if err == nil {
+		return a.Bundle(), slices.IndexFunc(a.Bundle(), a.Certificate().Equal), nil
+	}
+	if !errors.Is(err, errKeyMissing) {
+		return nil, 0, err
+	}
+	text, err := os.ReadFile(filepath.Join(dir, CAFile))
+	if err != nil {
+		return nil, 0, err
+	}
+	bundle, err = certs.ParseBundle(text)
+	return bundle, -1, err
+}
+
 // List returns the CAs in dir, oldest first.
 func List(dir string) ([]Listed, error) {
-	a, err := CA(dir)
+	bundle, issuing, err := readCAs(dir)
 	if err != nil {
 		return nil, err
 	}
-	return list(a), nil
+	return list(dir, bundle, issuing), nil
 }
 
-func list(a *certs.CA) []Listed {
+func list(dir string, bundle []*x509.Certificate, issuing int) []Listed {
 	var all []Listed
-	state := Former
-	for _, cert := range a.Bundle() {
-		if cert.Equal(a.Certificate()) {
+	for i, cert := range bundle {
+		state := Former
+		switch _, err := os.Stat(keyOf(dir, cert)); {
+		case i == issuing:
 			state = Issuing
-		}
-		all = append(all, Listed{ID: certs.CAID(cert), Name: cert.Subject.CommonName, NotAfter: cert.NotAfter, State: state})
-		if state == Issuing {
+		case i > issuing && err != nil:
+			state = KeyMissing
+		case i == len(bundle)-1:
 			state = Next
 		}
+		all = append(all, Listed{ID: certs.CAID(cert), Name: cert.Subject.CommonName, NotAfter: cert.NotAfter, State: state})
 	}
 	return all
 }
 
-// Add creates the next CA of the same cluster in dir. It does nothing if there are already two. The
-// new CA issues no certificates before Use.
+// Add creates the next CA of the same cluster in dir, which needs to contain only CAFile. It does
+// nothing during a rotation, unless the newest key is lost. The new CA issues no certificates before Use.
 func Add(dir string, validity certs.Validity) (added bool, err error) {
-	a, err := CA(dir)
-	if err != nil || len(a.Bundle()) > 1 {
+	bundle, issuing, err := readCAs(dir)
+	if err != nil {
 		return false, err
 	}
-	cluster, err := a.Cluster()
+	newest := len(bundle) - 1
+	if newest > 0 && list(dir, bundle, issuing)[newest].State != KeyMissing {
+		return false, nil
+	}
+	cluster, err := certs.ClusterOf(bundle[newest])
 	if err != nil {
 		return false, err
 	}
@@ -89,36 +115,37 @@ func Add(dir string, validity certs.Validity) (added bool, err error) {
 	if err := configfile.Write(keyOf(dir, next.Certificate()), pair.Key, 0o600); err != nil {
 		return false, err
 	}
-	return true, replace(filepath.Join(dir, CAFile), certs.EncodeBundle(append(a.Bundle(), next.Certificate())), 0o644)
+	return true, replace(filepath.Join(dir, CAFile), certs.EncodeBundle(append(bundle, next.Certificate())), 0o644)
 }
 
 // Use lets the CA with the given ID issue certificates from now on. An empty ID means the newest
 // CA.
 func Use(dir, id string) error {
-	a, err := CA(dir)
+	bundle, issuing, err := readCAs(dir)
 	if err != nil {
 		return err
 	}
-	bundle := a.Bundle()
 	chosen := bundle[len(bundle)-1]
 	if id != "" {
-		chosen, err = find(a, id)
+		chosen, err = find(bundle, id)
 		if err != nil {
 			return err
 		}
 	}
-	if chosen.Equal(a.Certificate()) {
+	if issuing >= 0 && chosen.Equal(bundle[issuing]) {
 		return nil
 	}
 	if _, err := os.Stat(keyOf(dir, chosen)); err != nil {
 		return fmt.Errorf("%w: the key of %s is needed to issue certificates: %w", ErrCA, certs.CAID(chosen), err)
 	}
-	current, err := os.ReadFile(filepath.Join(dir, CAKeyFile))
-	if err != nil {
-		return err
-	}
-	if err := configfile.Write(keyOf(dir, a.Certificate()), current, 0o600); err != nil {
-		return err
+	if issuing >= 0 {
+		current, err := os.ReadFile(filepath.Join(dir, CAKeyFile))
+		if err != nil {
+			return err
+		}
+		if err := configfile.Write(keyOf(dir, bundle[issuing]), current, 0o600); err != nil {
+			return err
+		}
 	}
 	return os.Rename(keyOf(dir, chosen), filepath.Join(dir, CAKeyFile))
 }
@@ -130,7 +157,7 @@ func Drop(dir, id string) (dropped []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	states := list(a)
+	states := list(dir, a.Bundle(), slices.IndexFunc(a.Bundle(), a.Certificate().Equal))
 	var kept []*x509.Certificate
 	for i, cert := range a.Bundle() {
 		switch own := states[i]; {
@@ -166,9 +193,9 @@ func forget(dir string, trusted []*x509.Certificate) error {
 	return errors.Join(errs...)
 }
 
-func find(a *certs.CA, id string) (*x509.Certificate, error) {
+func find(bundle []*x509.Certificate, id string) (*x509.Certificate, error) {
 	var ids []string
-	for _, cert := range a.Bundle() {
+	for _, cert := range bundle {
 		if certs.CAID(cert) == id {
 			return cert, nil
 		}

@@ -155,3 +155,43 @@ func TestRenewNeedsACertificate(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, os.FileMode(0o640), info.Mode().Perm())
 }
+
+func TestReplaceCAWithoutItsKey(t *testing.T) {
+	for name, duringRotation := range map[string]bool{"one CA": false, "during a rotation": true} {
+		t.Run(name, func(t *testing.T) {
+			lost, node, dir := t.TempDir(), t.TempDir(), t.TempDir()
+			require.NoError(t, Init(lost, "dev", validity()))
+			want := []State{KeyMissing, Next}
+			if duringRotation {
+				_, err := Add(lost, validity())
+				require.NoError(t, err)
+				want = []State{KeyMissing, KeyMissing, Next}
+			}
+			old, err := CA(lost)
+			require.NoError(t, err)
+			require.NoError(t, IssueNode(old, node, "n1", nil, validity()))
+			require.NoError(t, saveBundle(dir, old))
+
+			require.ErrorIs(t, Init(dir, "dev", validity()), ErrExists)
+			for range 2 {
+				_, err = Add(dir, validity())
+				require.NoError(t, err)
+			}
+			all, _ := states(t, dir)
+			require.Equal(t, want, all)
+			_, err = Drop(dir, "")
+			require.ErrorContains(t, err, "certs ca use", "the old CA is still in use")
+
+			require.NoError(t, Use(dir, ""))
+			next, err := CA(dir)
+			require.NoError(t, err)
+			_, err = Renew(next, node, validity())
+			require.NoError(t, err)
+			_, err = Drop(dir, "")
+			require.NoError(t, err)
+			all, issuing := states(t, dir)
+			assert.Equal(t, []State{Issuing}, all)
+			assert.Equal(t, issuing, folder(t, node, NodeFile, NodeKeyFile).Issuer)
+		})
+	}
+}
