@@ -245,9 +245,29 @@ func (l *link) search(n *conn, g searchGoal) {
 		l.seekTries = 0
 	}
 	l.mu.Unlock()
-	if better == nil {
-		return
+	if better != nil {
+		l.offer(n, better)
 	}
+}
+
+// renew replaces n before it expires, once the certificates have been renewed.
+func (l *link) renew(n *conn) {
+	for transport.AwaitRenewal(n.ctx, n.raw, l.cluster.deps.Clocks) {
+		next, err := l.openConn(n.ctx, n.address)
+		switch {
+		case err == nil && transport.Outlives(next.raw, n.raw):
+			l.drain(n)
+			l.offer(n, next)
+		case err == nil:
+			next.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
+		case n.ctx.Err() == nil:
+			l.cluster.log.Warn("cannot renew the connection", "link", l.index, "expires", n.raw.Peer().Expires, "why", err)
+		}
+	}
+}
+
+// offer asks the link to switch from n to a better connection.
+func (l *link) offer(n, better *conn) {
 	select {
 	case l.found <- better:
 	case <-n.ctx.Done():

@@ -134,7 +134,7 @@ func (l *link) guard(c *conn) *conn {
 		case <-c.ctx.Done():
 			return nil
 		case next := <-l.found:
-			if c.ctx.Err() == nil && next.address == c.address && !l.silent(c) {
+			if c.ctx.Err() == nil && next.address == c.address && !l.silent(c) && !transport.Outlives(next.raw, c.raw) {
 				next.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 				continue
 			}
@@ -166,6 +166,9 @@ func (l *link) adopt(c *conn) {
 	l.mu.Unlock()
 	l.cluster.running.Go(c.readOps)
 	l.cluster.running.Go(c.beatLoop)
+	if !c.raw.Peer().Expires.IsZero() {
+		l.cluster.running.Go(func() { l.renew(c) })
+	}
 	l.watches.attach(c)
 	l.followLeader(c, c.welcome.GetLeader())
 }

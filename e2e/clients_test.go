@@ -46,6 +46,10 @@ func TestClients(t *testing.T) {
 	})
 	t.Run("impostor", func(t *testing.T) { clientsIgnoreTheCommonName(t, all) })
 	// These mostly sleep.
+	t.Run("short-lived certificates", func(t *testing.T) {
+		t.Parallel()
+		clientsSurviveRenewals(t, all)
+	})
 	t.Run("missed events", func(t *testing.T) {
 		t.Parallel()
 		clientsDistrustHeartbeatsWithoutEvents(t, all)

@@ -110,6 +110,9 @@ type Peer struct {
 	// "password:" and its ID, and the time at which the password was issued.
 	Serial string
 	Issued time.Time
+	// Expires is when the first certificate in either side's chain expires. The other side then closes
+	// the connection. It is zero for passwords, and in networks without certificates.
+	Expires time.Time
 }
 
 // Prefetcher is a Network that looks up names before they are dialed, so that a failover does not depend on the DNS.

@@ -41,7 +41,7 @@ func adminConfig(
 		logger.Error("admin.token is unusable; requests with a token are rejected until its file is fixed", "reason", err)
 	}
 	if s.Admin.TLS() {
-		cfg.TLS = adminserver.TLS(identity.Current, own)
+		cfg.TLS = adminserver.TLS(identity.ForHandshake, own)
 		cfg.Access.Identify = identity.Current().Identify // a renewal does not change the naming
 	} else {
 		cfg.Access.Public = s.Admin.Token == ""

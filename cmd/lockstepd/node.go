@@ -83,7 +83,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		}
 	}
 	clocks := system.Clocks()
-	gate := authn.New(authn.Deps{Credentials: identity.Current, Logger: logger, Rejected: rejected})
+	gate := authn.New(authn.Deps{Credentials: identity.ForHandshake, Logger: logger, Rejected: rejected})
 	transports, with := quictcp.DefaultConfig(s.Transport), quictcp.Deps{Auth: gate, UDP: ports.sockets, TCP: ports}
 	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
 	transports.TCP.Proxies = tcp.Proxies{From: s.Proxy.From, ReadHeader: proxyproto.ReadHeader}
@@ -131,6 +131,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	gate.SetGateway(func(v *authn.GatewayConn) { api.Serve(v) })
 	if ports.admin != nil {
 		adminConfig.Access.Revoked = node.Revoked
+		adminConfig.Track = gate.TrackTLS
 		server := adminserver.New(adminConfig, adminHandler(s, watched), logger)
 		go server.Serve(ports.admin)
 		defer server.Close()

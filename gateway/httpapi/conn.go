@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/jonboulle/clockwork"
 
@@ -25,6 +26,9 @@ type clientConn struct {
 	node    Node
 	address string
 	clock   clockwork.Clock
+	// renewAt is when responses start asking the client to reconnect, so that certificate expiry
+	// interrupts no request. It is zero without a client certificate.
+	renewAt time.Time
 	// rejectedBefore is set once a request on this connection has been rejected; see closeAfter.
 	rejectedBefore atomic.Bool
 	// uncharged counts the requests in progress that are not charged to any principal.
@@ -106,6 +110,9 @@ func (cc *clientConn) newCall(w http.ResponseWriter, r *http.Request) (*call, er
 	first, err := cc.caller(peer)
 	if err != nil {
 		return nil, err
+	}
+	if !cc.renewAt.IsZero() && cc.clock.Now().After(cc.renewAt) {
+		w.Header().Set("Connection", "close") // a graceful GOAWAY in HTTP/2
 	}
 	c := &call{Context: r.Context(), conn: cc, peer: peer, header: r.Header, charged: first}
 	c.out = writer{ResponseWriter: w, clock: cc.clock, charged: first.Caller, multiplexed: r.ProtoMajor > 1}

@@ -124,6 +124,10 @@ func (s *Server) Serve(conn Conn) {
 		Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String(),
 		loggedIn: make(chan struct{}), done: make(chan struct{}),
 	}
+	if peer, err := conn.CertificatePeer(); err == nil && !peer.Expires.IsZero() {
+		now := s.clock.Now()
+		cc.renewAt = now.Add(peer.RenewalDelay(now))
+	}
 	select {
 	case s.listener.conns <- cc:
 	case <-s.listener.closed:

@@ -24,6 +24,8 @@ const (
 	dialTimeout = 5 * time.Second
 	// headStart is how long a node has to answer before the next one is tried as well.
 	headStart = 250 * time.Millisecond
+	// verifyInterval is how often the node certificate of an open connection is verified again.
+	verifyInterval = 5 * time.Second
 )
 
 // Cluster says how to reach the nodes. Both functions are called for each new connection, from any goroutine.
@@ -99,6 +101,7 @@ func (d *dialer) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 		}
 		select {
 		case conn := <-connected:
+			go d.closeWhenUntrusted(conn.(*tls.Conn), own)
 			return conn, nil
 		case err = <-failed:
 			failures++
@@ -106,4 +109,19 @@ func (d *dialer) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 		}
 	}
 	return nil, err
+}
+
+// closeWhenUntrusted closes a connection once the node certificate has expired or its CA is no longer trusted.
+func (d *dialer) closeWhenUntrusted(conn *tls.Conn, own *certs.Credentials) {
+	defer conn.Close()
+	for conn.SetReadDeadline(time.Time{}) == nil { // fails once the connection is closed
+		trust, err := own.VerifyServer(conn.ConnectionState().PeerCertificates)
+		if err != nil {
+			return
+		}
+		<-time.After(min(own.Until(trust.Expires), verifyInterval)) //nolint:forbidigo // real sockets, which are never simulated
+		if current, err := d.Credentials(); err == nil {
+			own = current
+		}
+	}
 }

@@ -24,7 +24,7 @@ func (l *link) run(ctx context.Context) {
 		if l.m.cfg.Node > l.node && pause == 0 && l.wait(ctx, l.m.cfg.DialGrace) {
 			continue
 		}
-		err := l.dial(ctx)
+		err := l.dial(ctx, nil /* expiring */)
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
@@ -38,14 +38,22 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-// watch returns when the connection is lost or replaced.
+// watch returns when the connection is lost or replaced. The node that dialed it replaces it before
+// it expires, because a gap of a few round trips could start an election.
 func (l *link) watch(ctx context.Context, conn transport.Conn) {
-	select {
-	case <-conn.Context().Done():
-		if ctx.Err() == nil {
-			l.m.deps.Logger.Info("lost a node", "peer", l.node, "reason", context.Cause(conn.Context()))
+	l.mu.Lock()
+	dialedHere := l.byLower == (l.m.cfg.Node < l.node)
+	l.mu.Unlock()
+	for transport.AwaitRenewal(ctx, conn, l.m.deps.Clocks) {
+		if !dialedHere {
+			continue
 		}
-	case <-ctx.Done():
+		if err := l.dial(ctx, conn); err != nil && ctx.Err() == nil {
+			l.m.deps.Logger.Warn("cannot renew the connection to a node", "peer", l.node, "expires", conn.Peer().Expires, "error", err)
+		}
+	}
+	if ctx.Err() == nil {
+		l.m.deps.Logger.Info("lost a node", "peer", l.node, "reason", context.Cause(conn.Context()))
 	}
 }
 
@@ -74,8 +82,8 @@ func (l *link) wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// dial makes one attempt to connect.
-func (l *link) dial(ctx context.Context) error {
+// dial makes one attempt to connect. It keeps an expiring connection unless the new one outlives it.
+func (l *link) dial(ctx context.Context, expiring transport.Conn) error {
 	l.m.counts.dials.Add(1)
 	if l.m.cfg.Node > l.node {
 		testprobe.Reached(testprobe.PeersDialedTheLower)
@@ -87,6 +95,10 @@ func (l *link) dial(ctx context.Context) error {
 	if err != nil {
 		l.m.counts.dialFailures.Add(1)
 		return err
+	}
+	if expiring != nil && !transport.Outlives(conn, expiring) {
+		conn.Close("the certificate has not been renewed yet")
+		return nil
 	}
 	if err := l.introduce(ctx, conn); err != nil {
 		conn.Close("rejected")

@@ -79,7 +79,7 @@ func (l *link) replace(conn transport.Conn, dialedByLower bool, now time.Time) (
 	}
 	if l.conn != nil && l.conn.Context().Err() == nil {
 		// Within dialTimeout, both sides may have dialed at once. Later, the other side dials only
-		// if it has lost the old connection.
+		// if it has lost the old connection, or is renewing it.
 		if l.byLower && !dialedByLower && now.Sub(l.since) < dialTimeout {
 			testprobe.Reached(testprobe.PeersBothDialed)
 			return nil, false

@@ -1,13 +1,13 @@
 package authn
 
 import (
-	"context"
 	"crypto/x509"
 	"log/slog"
 	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/jonboulle/clockwork"
 
@@ -41,9 +41,9 @@ type Authenticator struct {
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
-	// gatewayConns holds those that have a certificate. Until MarkAuthenticated, unauthenticated has the others with TLS, and
-	// plain those without.
-	gatewayConns           map[*GatewayConn]struct{}
+	// tlsConns holds the gateway and admin connections that have a client certificate.
+	tlsConns map[net.Conn]*Verified
+	// Until MarkAuthenticated, unauthenticated has the other GatewayConns with TLS, and plain those without.
 	unauthenticated, plain ratelimit.Lobby[netip.Prefix]
 	plainRejections        ratelimit.Tally[netip.Prefix]
 }
@@ -58,7 +58,7 @@ func New(deps Deps) *Authenticator {
 	}
 	return &Authenticator{
 		deps: deps, handshakes: handshakes{clock: deps.Clock, yielding: make(chan struct{}, maxYielding)},
-		conns: map[transport.Conn]*Verified{}, gatewayConns: map[*GatewayConn]struct{}{},
+		conns: map[transport.Conn]*Verified{}, tlsConns: map[net.Conn]*Verified{},
 		rejections: rejections{logger: deps.Logger, clock: deps.Clock}, outdated: outdated{logger: deps.Logger, clock: deps.Clock},
 	}
 }
@@ -79,6 +79,8 @@ type Verified struct {
 	// dialed is set if this process dialed. issuer is the ID of the CA that issued the dialer's certificate.
 	dialed bool
 	issuer string
+	// validFor returns the time left until the peer's chain expires.
+	validFor func() time.Duration
 }
 
 // Dialed returns the node that has shown these certificates in a handshake with own.ClientTLS, which has verified them.
@@ -87,38 +89,59 @@ func Dialed(own *certs.Credentials, remote net.Addr, shown []*x509.Certificate) 
 	if err != nil {
 		return nil, err
 	}
-	peer := verified(remote, shown, principal, node, own.Issuer)
-	peer.dialed = true
+	trust, err := own.VerifyServer(shown)
+	if err != nil {
+		return nil, err
+	}
+	peer := verified(own, remote, shown, trust)
+	peer.Principal, peer.Node = principal, node
+	peer.dialed, peer.issuer = true, own.Issuer
 	return peer, nil
 }
 
 // Admit verifies a dialer that has proven that it has the key of its certificate. It returns an error of package certs if it
 // rejects the dialer, and has reported that. The transport then sends the Rejection.
 func (auth *Authenticator) Admit(a *Incoming, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
-	own := auth.Credentials()
-	issuer, err := own.VerifyDialer(shown)
+	peer, err := auth.verifyDialer(remote, shown)
 	if err != nil {
 		auth.Report(remote, err)
 		return nil, err
 	}
-	principal, node, err := own.Identify(shown)
+	a.accept()
+	return peer, nil
+}
+
+func (auth *Authenticator) verifyDialer(remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
+	own := auth.Credentials()
+	trust, err := own.VerifyDialer(shown)
 	if err != nil {
 		return nil, err
 	}
-	peer := verified(remote, shown, principal, node, issuer)
-	a.accept()
+	peer := verified(own, remote, shown, trust)
+	peer.Principal, peer.Node, err = own.Identify(shown)
+	if err != nil {
+		return nil, err
+	}
 	formerly := ""
-	if own.Former(issuer) {
-		formerly = issuer
+	if own.Former(trust.Issuer) {
+		formerly = trust.Issuer
 	}
 	auth.outdated.note(peer.Peer, formerly, shown[0])
 	return peer, nil
 }
 
-func verified(remote net.Addr, shown []*x509.Certificate, principal, node, issuer string) *Verified {
-	v := &Verified{issuer: issuer, Peer: transport.Peer{
-		Principal: principal, Node: node, Address: remote.String(), Serial: shown[0].SerialNumber.Text(16), Issued: certs.Issued(shown[0]),
-	}}
+// verified returns a peer without Principal and Node.
+func verified(own *certs.Credentials, remote net.Addr, shown []*x509.Certificate, trust certs.Trust) *Verified {
+	v := &Verified{
+		Peer: transport.Peer{
+			Address: remote.String(), Serial: shown[0].SerialNumber.Text(16), Issued: certs.Issued(shown[0]), Expires: trust.Expires,
+		},
+		issuer:   trust.Issuer,
+		validFor: func() time.Duration { return own.Until(trust.Expires) },
+	}
+	if own.NotAfter.Before(v.Expires) {
+		v.Expires = own.NotAfter
+	}
 	for _, cert := range shown {
 		v.shown = append(v.shown, cert.Raw)
 	}
@@ -142,19 +165,4 @@ func (auth *Authenticator) logRejection(remote net.Addr, why error) {
 	if report := auth.deps.Rejected; report != nil {
 		report(remote.String(), why)
 	}
-}
-
-// Track registers a connection until it ends, for Distrusted, Outdated and Clients.
-func (auth *Authenticator) Track(conn transport.Conn, peer *Verified) {
-	if peer.Node != "" {
-		auth.handshakes.noteNode(peer.Node, peer.Address)
-	}
-	auth.mu.Lock()
-	defer auth.mu.Unlock()
-	auth.conns[conn] = peer
-	context.AfterFunc(conn.Context(), func() {
-		auth.mu.Lock()
-		defer auth.mu.Unlock()
-		delete(auth.conns, conn)
-	})
 }

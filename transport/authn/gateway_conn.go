@@ -2,6 +2,7 @@ package authn
 
 import (
 	"crypto/x509"
+	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -48,6 +49,8 @@ type GatewayConn struct {
 	// incoming is nil without TLS.
 	incoming              *Incoming
 	authenticated, closed bool
+	// untrack is nil without a client certificate.
+	untrack func()
 }
 
 // SetGateway lets transports accept GatewayConns. serve must close each one.
@@ -87,11 +90,15 @@ func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
 
 func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *GatewayConn {
 	c.authTimer = auth.deps.Clock.AfterFunc(AuthTimeout, func() { _ = c.Conn.Close() })
+	if c.certified != nil {
+		c.mu.Lock() // the certificate may expire before trackTLS returns
+		defer c.mu.Unlock()
+		c.untrack = auth.trackTLS(c, c.certified)
+		return c
+	}
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
-	if c.certified != nil {
-		auth.gatewayConns[c] = struct{}{}
-	} else if evicted := c.lobby.Enter(c, c.host, capacity); evicted != nil {
+	if evicted := c.lobby.Enter(c, c.host, capacity); evicted != nil {
 		go evicted.Close() //nolint:errcheck // TLS may wait for the peer
 	}
 	return c
@@ -147,6 +154,16 @@ func (c *GatewayConn) Report(why error) {
 	c.auth.logRejection(c.RemoteAddr(), why)
 }
 
+// Read implements net.Conn. It returns no data once the client certificate has expired, because a
+// client can delay Close by not reading the TLS alert.
+func (c *GatewayConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.certified != nil && c.certified.validFor() < 0 {
+		return 0, io.EOF
+	}
+	return n, err
+}
+
 // Close implements net.Conn.
 func (c *GatewayConn) Close() error {
 	c.mu.Lock()
@@ -157,9 +174,9 @@ func (c *GatewayConn) Close() error {
 		c.incoming.End()
 	}
 	c.closed = true
+	if c.untrack != nil {
+		c.untrack()
+	}
 	c.mu.Unlock()
-	c.auth.mu.Lock()
-	delete(c.auth.gatewayConns, c)
-	c.auth.mu.Unlock()
 	return c.Conn.Close()
 }

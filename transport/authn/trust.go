@@ -14,7 +14,8 @@ import (
 )
 
 // Distrusted returns the connections to peers whose certificates no trusted CA has issued, because the
-// credentials have changed since the connections began. The caller closes them. Distrusted closes such GatewayConns itself.
+// credentials have changed since the connections began. The caller closes them. Distrusted closes gateway
+// and admin connections itself.
 func (auth *Authenticator) Distrusted() []transport.Conn {
 	own := auth.deps.Credentials()
 	distrusted := func(c *Verified) bool {
@@ -22,9 +23,9 @@ func (auth *Authenticator) Distrusted() []transport.Conn {
 		return err != nil || !own.Trusts(shown)
 	}
 	auth.mu.Lock()
-	for v := range auth.gatewayConns {
-		if distrusted(v.certified) {
-			go v.Close() // TLS may wait for the peer
+	for conn, peer := range auth.tlsConns {
+		if distrusted(peer) {
+			go conn.Close() // TLS may wait for the peer
 		}
 	}
 	auth.mu.Unlock()
@@ -60,8 +61,8 @@ func (auth *Authenticator) Clients() map[string]int {
 			count[c.issuer]++
 		}
 	}
-	for v := range auth.gatewayConns {
-		count[v.certified.issuer]++
+	for _, c := range auth.tlsConns {
+		count[c.issuer]++
 	}
 	return count
 }

@@ -35,6 +35,8 @@ const (
 	cycleTimeout = time.Second
 	// cyclePause is how often it looks.
 	cyclePause = 50 * time.Millisecond
+	// urgentWithin is how long before expiry Follow may be too slow to find a renewed certificate.
+	urgentWithin = 30 * time.Second
 )
 
 // Reloader holds the credentials that a process uses for new connections. Its methods may be called from any
@@ -78,6 +80,14 @@ func New(first Files, deps Deps) (*Reloader, error) {
 
 // Current returns the credentials for new connections.
 func (r *Reloader) Current() *certs.Credentials { return r.now.Load() }
+
+// ForHandshake is like Current, but first rereads the files if the certificate is about to expire or has expired.
+func (r *Reloader) ForHandshake() *certs.Credentials {
+	if own := r.Current(); own.Until(own.NotAfter) < urgentWithin {
+		r.Refresh()
+	}
+	return r.Current()
+}
 
 // Refresh uses the files at once if they have changed. If they are unreadable or do not belong together,
 // the old credentials stay in use, and the log says why.

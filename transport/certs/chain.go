@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/x509"
 	"slices"
+	"time"
 )
 
 // maxChain bounds a certificate and the issuing CAs that come with it. Further ones are ignored.
@@ -13,6 +14,11 @@ const maxChain = 6
 type chain []*x509.Certificate
 
 func (ch chain) root() *x509.Certificate { return ch[len(ch)-1] }
+
+// notAfter returns when the first certificate in the chain expires.
+func (ch chain) notAfter() time.Time {
+	return slices.MinFunc(ch, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
+}
 
 // signed reports whether the first certificate of the chain has issued cert.
 func (ch chain) signed(cert *x509.Certificate) bool {

@@ -31,7 +31,7 @@ type Credentials struct {
 	Principal, Node string
 	// Serial is the serial number of the certificate in hexadecimal digits.
 	Serial string
-	// Issued is when the certificate was issued, and NotAfter when it or an issuing CA expires.
+	// Issued is when the certificate was issued, and NotAfter when it or a CA in its chain expires.
 	Issued, NotAfter time.Time
 	// Issuer is the ID of the trusted CA from which the certificate descends.
 	Issuer string
@@ -124,7 +124,7 @@ func load(bundle []byte, own Pair, wall func() time.Time, naming Naming) (*Crede
 	c := &Credentials{
 		certificate: tls.Certificate{PrivateKey: key, Leaf: leaf}, shown: shown, naming: naming,
 		cas: cas, roots: x509.NewCertPool(), wall: wall,
-		Serial: leaf.SerialNumber.Text(16), Issued: Issued(leaf), NotAfter: leaf.NotAfter, file: own.File,
+		Serial: leaf.SerialNumber.Text(16), Issued: Issued(leaf), file: own.File,
 	}
 	for _, a := range cas {
 		c.roots.AddCert(a)
@@ -134,12 +134,10 @@ func load(bundle []byte, own Pair, wall func() time.Time, naming Naming) (*Crede
 		return nil, fmt.Errorf("%w: %s; %s has only %s; the certificates of issuing CAs must follow in the certificate's file",
 			ErrUnknownCA, c, cmp.Or(own.CAFile, "the bundle"), c.trusted())
 	}
-	c.Issuer = CAID(signed.root())
-	for _, cert := range signed[:len(signed)-1] {
-		if cert.NotAfter.Before(c.NotAfter) {
-			c.NotAfter = cert.NotAfter
-		}
+	if valid, err := c.verify(own.File, shown, x509.ExtKeyUsageClientAuth); err == nil {
+		signed = valid // the chain that peers will use
 	}
+	c.Issuer, c.NotAfter = CAID(signed.root()), signed.notAfter()
 	for _, cert := range shown {
 		c.certificate.Certificate = append(c.certificate.Certificate, cert.Raw)
 	}
@@ -244,7 +242,7 @@ func (c *Credentials) ClientTLS(protocol string) *tls.Config {
 	// this setting, crypto/tls would do the same verification first.
 	cfg.InsecureSkipVerify = true
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
-		if _, err := c.verify("" /* file */, state.PeerCertificates, x509.ExtKeyUsageServerAuth); err != nil {
+		if _, err := c.VerifyServer(state.PeerCertificates); err != nil {
 			return err
 		}
 		if err := checkServerName(state.PeerCertificates[0], name); err != nil || c.Node == "" {

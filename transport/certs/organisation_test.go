@@ -343,3 +343,19 @@ func TestExternalCARequiresNamingRules(t *testing.T) {
 		assert.NoError(t, load(ca.bundle(), explicit.Nodes, explicit.Clients), name)
 	}
 }
+
+func TestChainExpiresWithItsFirstCertificate(t *testing.T) {
+	for i, name := range []string{"root", "intermediate", "leaf"} {
+		ends := slices.Repeat([]change{endsIn(time.Hour)}, 3)
+		ends[i] = endsIn(time.Minute)
+		root := holder{}.issue(t, "cn:Root", isCA, ends[0])
+		leaf := root.issue(t, "cn:Issuing", isCA, ends[1]).issue(t, serverName+" "+allNodes, ends[2])
+		n1, want := leaf.asNode(t, root, "n1"), now.Add(time.Minute)
+		assert.Equal(t, want, n1.NotAfter, name)
+		for _, verify := range []func([]*x509.Certificate) (certs.Trust, error){n1.VerifyDialer, n1.VerifyServer} {
+			trust, err := verify(leaf.claiming(t, "n2").chain) // the claim is not part of the verified chain
+			require.NoError(t, err)
+			assert.Equal(t, want, trust.Expires, name)
+		}
+	}
+}

@@ -14,24 +14,44 @@ import (
 // idBytes is how many bytes of its key ID tell a CA apart.
 const idBytes = 4
 
-// VerifyDialer checks the certificates that a process showed when it connected. It returns the ID of the
-// trusted CA from which the first one descends, or one of this package's errors.
-func (c *Credentials) VerifyDialer(shown []*x509.Certificate) (issuer string, err error) {
+// Trust describes a verified certificate chain.
+type Trust struct {
+	// Issuer is the ID of the trusted CA.
+	Issuer string
+	// Expires is when the first certificate in the chain expires, including the CA certificate.
+	Expires time.Time
+}
+
+func (ch chain) trust() Trust { return Trust{Issuer: CAID(ch.root()), Expires: ch.notAfter()} }
+
+// VerifyDialer checks the certificates that a process presented when it connected. It returns one of
+// this package's errors if they are not acceptable.
+func (c *Credentials) VerifyDialer(shown []*x509.Certificate) (Trust, error) {
 	verified, err := c.verify("" /* file */, shown, x509.ExtKeyUsageClientAuth)
 	if err != nil {
-		return "", err
+		return Trust{}, err
 	}
 	_, node, err := c.Identify(shown)
 	if err != nil {
-		return "", err
+		return Trust{}, err
 	}
 	if node != "" && slices.ContainsFunc(verified[1:], limitsUsage) { // a CA for clients must not make nodes
-		if _, err := c.verify("" /* file */, shown, x509.ExtKeyUsageServerAuth); err != nil {
-			return "", err
-		}
+		return c.VerifyServer(shown)
 	}
-	return CAID(verified.root()), nil
+	return verified.trust(), nil
 }
+
+// VerifyServer checks a server's certificate chain. ClientTLS also checks its names.
+func (c *Credentials) VerifyServer(shown []*x509.Certificate) (Trust, error) {
+	verified, err := c.verify("" /* file */, shown, x509.ExtKeyUsageServerAuth)
+	if err != nil {
+		return Trust{}, err
+	}
+	return verified.trust(), nil
+}
+
+// Until returns the time left until t on the clock that certificates are checked against.
+func (c *Credentials) Until(t time.Time) time.Duration { return t.Sub(c.wall()) }
 
 func limitsUsage(cert *x509.Certificate) bool { return len(cert.ExtKeyUsage) > 0 }
 
@@ -68,7 +88,8 @@ func (c *Credentials) verify(file string, shown []*x509.Certificate, usage x509.
 	if err != nil {
 		return nil, c.explain(file, shown, usage, err)
 	}
-	return chains[0], nil
+	// A CA certificate that was renewed with the same key gives a second chain.
+	return slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return chain(a).notAfter().Compare(chain(b).notAfter()) }), nil
 }
 
 // explain converts errors of x509 to this package's errors.

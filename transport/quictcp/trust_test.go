@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/transport"
@@ -161,5 +162,33 @@ func TestFormerCertificatesAreLogged(t *testing.T) {
 		dial(fresh.Client(t, "carol"))
 		require.Equal(t, 2, strings.Count(node.log.String(), "former CA: "))
 		require.NotRegexp(t, "former CA.*carol", node.log.String())
+	})
+}
+
+// Each side enforces expiry on its own, even after a step of its wall clock.
+func TestConnectionsEndWhenCertificatesExpire(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		for _, enforcerDials := range []bool{false, true} {
+			ca, wall := certstest.New(t), clockwork.NewFakeClock()
+			pair, err := ca.IssueNode("n1", nil, certstest.For(time.Hour))
+			require.NoError(t, err)
+			own, err := certs.Load(ca.Bundle, pair, wall.Now)
+			require.NoError(t, err)
+			enforcer := newParty(t, via, own)
+			server, dialer := enforcer, newParty(t, via, ca.Node(t, "n2"))
+			if enforcerDials {
+				server, dialer = dialer, server
+			}
+			conn, err := dialer.Dial(limited(t), listen(t, server, "127.0.0.1:0").Addr())
+			require.NoError(t, err)
+			require.Equal(t, own.NotAfter, conn.Peer().Expires)
+
+			wall.Advance(2 * time.Hour)
+			require.Eventually(t, func() bool {
+				enforcer.clock.Advance(time.Second)
+				return conn.Context().Err() != nil
+			}, patience, time.Millisecond)
+			require.ErrorContains(t, context.Cause(conn.Context()), "certificate expired: node/n2")
+		}
 	})
 }

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import math
 import os
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -35,6 +37,7 @@ class Connection:
             self._headers += f"Authorization: Bearer {config.password}\r\n"
         self._incoming, self._outgoing = self._ssl.MemoryBIO(), self._ssl.MemoryBIO()
         self._tls = certificates.current().wrap_bio(self._incoming, self._outgoing, server_hostname=name)
+        self._certificates, self._expires = certificates, math.inf
         self._socket: Any = None
         self._input, self._messages = bytearray(), bytearray()
         self._chunked = self._closed = self.reusable = False
@@ -53,9 +56,14 @@ class Connection:
         while True:
             with suppress(self._ssl.SSLWantReadError):
                 self._tls.do_handshake()
+                self._expires = self._ssl.cert_time_to_seconds(self._tls.getpeercert()["notAfter"])
                 return
             await self._flush()
             await self._receive()
+
+    def is_trusted(self) -> bool:
+        """Is false once the node certificate has expired, or a CA has been removed since the handshake."""
+        return time.time() <= self._expires and self._certificates.still_trusts(self._tls.context)
 
     def close(self) -> None:
         self._closed, self.reusable = True, False
@@ -77,6 +85,8 @@ class Connection:
             if not chunk or end > _MAX_ANSWER:
                 raise ValueError("the stream is broken")
             buffer += chunk
+        if not self.is_trusted():
+            raise ConnectionError("the node certificate must be verified again")
         flags, message = buffer[0], _object(buffer[5:end])
         del buffer[:end]
         if flags & _END_OF_STREAM:

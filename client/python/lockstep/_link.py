@@ -202,6 +202,8 @@ class Link:
     def _take(self, node: _Node, timeout: float) -> Connection:
         while node.idle and now() - node.idle[0].used_at > _IDLE_LASTS:
             node.idle.pop(0).close()
+        while node.idle and not node.idle[-1].is_trusted():
+            node.idle.pop().close()
         connection = node.idle.pop() if node.idle else Connection(self.loop, self._config, self._certificates)
         node.busy.add(connection)
         # Silence is usual for a request with a long timeout, such as a watch.

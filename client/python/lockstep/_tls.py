@@ -9,12 +9,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from ._clock import now
 from ._config import Config
 from ._errors import ConfigError
 from ._files import is_pem
 
 # Lets the user trust an issuing authority without its root. The module ssl names this flag only from Python 3.10 on.
 _PARTIAL_CHAIN = 0x80000
+_RELOAD_INTERVAL = 1.0
 
 
 class Certificates:
@@ -24,6 +26,7 @@ class Certificates:
         if not ssl.HAS_TLSv1_3:
             raise ConfigError(f"nodes require TLS 1.3, which {ssl.OPENSSL_VERSION} lacks: use another build of Python")
         self.ssl, self._config = ssl, config
+        self._checked_at = now()
         self._files = [value for value in (config.ca, config.cert, config.key) if value and not is_pem(value)]
         try:
             self._loaded, self._context = self._versions(), self._load()
@@ -32,11 +35,17 @@ class Certificates:
 
     def current(self) -> Any:
         """Returns the SSLContext for a new connection."""
+        self._checked_at = now()
         with suppress(OSError):  # somebody is renewing the files
             versions = self._versions()
             if versions != self._loaded:
                 self._loaded, self._context = versions, self._load()
         return self._context
+
+    def still_trusts(self, context: Any) -> bool:
+        """Reports whether every CA of an earlier SSLContext is still trusted."""
+        current = self.current() if now() - self._checked_at >= _RELOAD_INTERVAL else self._context
+        return context is current or set(context.get_ca_certs(binary_form=True)) <= set(current.get_ca_certs(binary_form=True))
 
     def _versions(self) -> list[tuple[int, int]]:
         return [(info.st_ino, info.st_mtime_ns) for info in map(os.stat, self._files)]

@@ -67,7 +67,7 @@ func Init(dir, cluster string, validity certs.Validity) error {
 func CA(dir string) (*certs.CA, error) {
 	cert, err := os.ReadFile(filepath.Join(dir, CAFile))
 	if err != nil {
-		return nil, fmt.Errorf("no certificate authority in %s (for a new cluster, run `lockstepd certs init`; "+
+		return nil, fmt.Errorf("no certificate authority in %s (to create one: `lockstepd certs init`; "+
 			"if the directory is lost, see `lockstepd certs ca --help`): %w", dir, err)
 	}
 	key, err := os.ReadFile(filepath.Join(dir, CAKeyFile))

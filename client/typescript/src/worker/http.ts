@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
-import { checkServerIdentity, createSecureContext, type SecureContext } from "node:tls";
+import { checkServerIdentity, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
 import { splitAddress } from "../address.js";
 import * as errors from "../errors.js";
 import { isPEM } from "../protocol.js";
@@ -30,6 +30,7 @@ const NODE_NAME = "node.lockstep.internal";
 const MAX_ANSWER = 64 << 20; // the state of a session with 100,000 locks
 const IDLE_LASTS_MS = 20_000;
 const TICK_MS = 250;
+const VERIFY_EVERY_MS = 5000;
 const END_OF_STREAM = 2;
 
 const BY_REASON: Record<string, typeof errors.LockstepError> = {
@@ -62,6 +63,9 @@ export function errorFor(code = "", message = "the stream has ended", reason = "
   return new (BY_REASON[reason] ?? BY_CODE[code] ?? errors.UnavailableError)(message, reason);
 }
 
+/** The CA certificates that each context trusts, as PEM blocks. */
+const trustedCAs = new WeakMap<SecureContext, string[]>();
+
 /** Returns a function that reads renewed certificates. No error contains their text. */
 export function certificates(config: Config): () => SecureContext {
   const given = [config.ca, config.cert, config.key].filter(Boolean);
@@ -72,7 +76,10 @@ export function certificates(config: Config): () => SecureContext {
       if (!texts.every(isPEM)) throw new Error("a file is not PEM");
       // The user may trust an issuing authority without its root.
       const options = { ca: texts[0], cert: texts[1], key: texts[2], allowPartialTrustChain: true };
-      if (texts.join() !== loaded) context = createSecureContext(options);
+      if (texts.join() !== loaded) {
+        context = createSecureContext(options);
+        trustedCAs.set(context, texts[0]?.match(/-----BEGIN CERTIFICATE-----[^-]+/g) ?? []);
+      }
       loaded = texts.join();
     } catch (error) {
       const files = given.filter((value) => !isPEM(value)).join(", ") || "that were given as text";
@@ -188,7 +195,21 @@ export class Connections {
     const headers: Record<string, string> = { ...this.#headers, "Content-Type": `application/${media}` };
     if (session) headers["Lockstep-Session"] = session;
     if (body[TRACEPARENT]) headers.traceparent = body[TRACEPARENT];
-    return request({ ...splitAddress(this.address), method: "POST", path: `/lockstep.v1.${method}`, headers, agent, signal });
+    const context = agent.options.secureContext!;
+    const sent = request({ ...splitAddress(this.address), method: "POST", path: `/lockstep.v1.${method}`, headers, agent, signal });
+    return sent.once("socket", (socket) => {
+      if (!sent.reusedSocket) socket.once("secureConnect", () => this.#closeWhenUntrusted(socket as TLSSocket, context));
+    });
+  }
+
+  /** Closes a connection once the node certificate has expired, or a CA has been removed since the handshake. */
+  #closeWhenUntrusted(socket: TLSSocket, context: SecureContext): void {
+    const expires = Date.parse(socket.getPeerCertificate().valid_to);
+    const timer = setInterval(() => {
+      const current = trustedCAs.get(this.tls());
+      if (Date.now() > expires || trustedCAs.get(context)?.some((ca) => !current?.includes(ca))) socket.destroy();
+    }, VERIFY_EVERY_MS).unref();
+    socket.once("close", () => clearInterval(timer));
   }
 }
 

@@ -2,7 +2,9 @@ package inspectcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -12,7 +14,9 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/gateway/uiproxy"
 	"lockstep/internal/clientconfig"
+	"lockstep/transport/certreload"
 	"lockstep/transport/certs"
+	"lockstep/transport/clocks/system"
 )
 
 func uiCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -48,9 +52,16 @@ func serveUI(ctx context.Context, conn *cli.Connector, out cli.Output, port uint
 		return cli.Usagef("lockstep ui: %v: choose another port with --port", err)
 	}
 	found := conn.Locate()
+	credentials, err := credentialsOf(found)
+	if err != nil {
+		return errors.Join(err, listener.Close())
+	}
 	proxy := uiproxy.Proxy(uiproxy.Cluster{
-		Addresses:   func() []string { return addressesOf(c, found) },
-		Credentials: func() (*certs.Credentials, error) { return credentialsOf(found) },
+		Addresses: func() []string { return addressesOf(c, found) },
+		Credentials: func() (*certs.Credentials, error) {
+			credentials.Refresh()
+			return credentials.Current(), nil
+		},
 	})
 	intro := "open this address in a browser; Ctrl-C stops the web UI"
 	server := uiproxy.Serve(listener, uiproxy.NewTickets(proxy, func(ticket string) {
@@ -73,16 +84,23 @@ func addressesOf(c *client.Client, found *clientconfig.Found) []string {
 	return addresses
 }
 
-// credentialsOf reads the certificates, which may have been renewed.
-func credentialsOf(found *clientconfig.Found) (*certs.Credentials, error) {
-	files, err := found.Read()
+// credentialsOf returns a reloader, which keeps the old certificate while the files are being replaced.
+func credentialsOf(found *clientconfig.Found) (*certreload.Reloader, error) {
+	read := func() (certreload.Files, error) {
+		files, err := found.Read()
+		return certreload.Files(files), err
+	}
+	load := func(files certreload.Files) (*certs.Credentials, error) {
+		own, err := certs.Load(files.CA, certs.Pair{Cert: files.Cert, Key: files.Key}, time.Now)
+		if err != nil {
+			return nil, err
+		}
+		own.ServerName = found.ServerName.Value
+		return own, nil
+	}
+	first, err := read()
 	if err != nil {
 		return nil, err
 	}
-	own, err := certs.Load(files.CA, certs.Pair{Cert: files.Cert, Key: files.Key}, time.Now)
-	if err != nil {
-		return nil, err
-	}
-	own.ServerName = found.ServerName.Value
-	return own, nil
+	return certreload.New(first, certreload.Deps{Read: read, Load: load, Clock: system.Clocks().Mono, Logger: slog.New(slog.DiscardHandler)})
 }

@@ -23,6 +23,8 @@ type limitListener struct {
 type conn struct {
 	net.Conn
 	listener *limitListener
+	// untrack is used only by the goroutine that serves the connection.
+	untrack func()
 }
 
 // Accept implements net.Listener.
@@ -32,7 +34,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{accepted, l}
+	c := &conn{Conn: accepted, listener: l}
 	l.mu.Lock()
 	evicted := l.open.Enter(c, authn.HostOf(c.RemoteAddr()), l.most)
 	l.mu.Unlock()

@@ -33,6 +33,8 @@ const (
 type Config struct {
 	// TLS is the configuration for incoming connections. If it is nil, the server uses plain HTTP.
 	TLS *tls.Config
+	// Track, if not nil, closes a connection once its client certificate is no longer valid.
+	Track func(*tls.Conn) (untrack func())
 	// Access says who may use the protected handler.
 	Access Access
 	// Open serves requests for these paths without authentication.
@@ -49,10 +51,24 @@ func New(cfg Config, handler http.Handler, logger *slog.Logger) *Server {
 	return &Server{http.Server{
 		Handler: rateLimited(cfg.Access.protect(handler, cfg.Open)), TLSConfig: cfg.TLS, Protocols: only,
 		ReadTimeout: requestTimeout, ReadHeaderTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
-		MaxHeaderBytes: maxHeader,
+		MaxHeaderBytes: maxHeader, ConnState: cfg.trackState,
 		// An unauthenticated peer can cause an error with each connection.
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}}
+}
+
+// trackState passes a TLS connection to Track before its first request is served.
+func (cfg Config) trackState(accepted net.Conn, state http.ConnState) {
+	secured, is := accepted.(*tls.Conn)
+	if !is || cfg.Track == nil {
+		return
+	}
+	switch c := secured.NetConn().(*conn); {
+	case state == http.StateActive && c.untrack == nil:
+		c.untrack = cfg.Track(secured)
+	case state == http.StateClosed && c.untrack != nil:
+		c.untrack()
+	}
 }
 
 // rateLimited lets requests begin one after the other, with requestPause between them.
