@@ -34,7 +34,8 @@ The command lists the connections that were closed. Their sessions expire after 
 node/n1 stands for the node n1, and node/* for all nodes. Without --before and --serial, the
 command then revokes all certificates that no member is using. So if a node's key was stolen, first
 renew its certificate. Revoking a certificate that a member is using disconnects it, and needs
---yes. If nodes share a certificate, always use node/*.
+--yes. If nodes share a certificate, always use node/*. Clients do not check revocations, so a
+leaked node key also requires CA rotation.
 
 Exit codes: 0 all nodes of all clusters enforce the revocation; 64 it is invalid, or matches
 nothing known; 69 a node or a cluster has not confirmed it.`,
@@ -50,6 +51,9 @@ nothing known; 69 a node or a cluster has not confirmed it.`,
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		flags.revoke = []admin.RevokedCertificate{{Principal: args[0], Serial: *serial}}
 		node, isNode := strings.CutPrefix(authz.BareName(args[0]), nodePrefix)
+		if isNode {
+			out.Notef("clients still trust revoked node certificates; if a key has leaked, also rotate the CA (see `lockstepd certs ca --help`)")
+		}
 		switch {
 		case cmd.Flags().Changed("serial"):
 			if *serial == "" || cmd.Flags().Changed("before") {

@@ -100,7 +100,10 @@ func removeMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:   "remove NODE",
 		Short: "Remove a node from the cluster",
 		Long: `Removes the node. A leader transfers its leadership first. The cluster refuses to remove a voter
-if the remaining voters that answer would not form a quorum.`,
+if the remaining voters that answer would not form a quorum.
+
+Clients still trust a removed node's certificate, so destroy its key. If the key has leaked, rotate
+the CA (see "lockstepd certs ca --help").`,
 		Example: `  lockstep members remove n4`,
 	}, (*admin.Client).RemoveMember, "%s is no longer a member of cluster %s. Stop it if it is still running.\n")
 }
