@@ -100,6 +100,7 @@ func TestStatusOfASilentNode(t *testing.T) {
 		config, err := os.ReadFile(file)
 		require.NoError(t, err)
 		changed := strings.Replace(string(config), "\nlisten: "+moved.Address+"\n", "\nlisten: "+harness.FreeAddress(t)+"\n", 1)
+		changed += "advertise: " + moved.Address + "\n" // otherwise the leader stores the new address
 		require.NoError(t, os.WriteFile(file, []byte(changed), 0o600))
 		moved.Start(t)
 		tells(t, c, "lockstep members set-address "+moved.Name+" ADDRESS", "status")

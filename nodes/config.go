@@ -34,6 +34,8 @@ type Config struct {
 	// be the same on all of them. It is used only while the node's log is empty. A node without
 	// Members waits until a cluster adds it.
 	Members map[string]string
+	// Addresses maps members to the addresses that are tried if they are unreachable at the stored ones.
+	Addresses map[string]string
 	// FormAfter is how long the node looks for nodes that have data of a cluster with this name
 	// before it forms a new one.
 	FormAfter time.Duration
@@ -118,6 +120,7 @@ func (c Config) peers() peers.Config {
 	cfg.Epoch = c.Epoch
 	cfg.Agent = c.Version
 	cfg.Shares = c.Shares
+	cfg.Fallbacks = c.Addresses
 	return cfg
 }
 

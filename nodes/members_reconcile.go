@@ -19,18 +19,22 @@ const (
 	changeTimeout = 5 * time.Second
 )
 
-// keepMembers updates the configuration while this node leads. It enters the disks of members, and
+// keepMembers updates the configuration while this node leads. It enters disks and new addresses, and
 // gives a vote to joining members that have caught up. It also raises the cluster version, and lets every node save its identity.
 func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
-	pace := poller{node: n, raft: raft, interval: diskCheckInterval}
+	pace := poller{node: n, raft: raft, interval: diskCheckInterval, wake: n.identity.Load().AddressRequests()}
 	saved := n.deps.Clocks.Mono.Now()
 	var committed uint64
+	var retryAddresses time.Time
 	versions := versionMonitor{node: n}
 	for pace.wait(ctx) {
 		n.identity.Load().Proceed()
 		if raft.Leading() {
 			n.reconcileMembers(raft, committed)
 			versions.check()
+			if n.deps.Clocks.Mono.Now().After(retryAddresses) && !n.storeAddresses(ctx, raft) {
+				retryAddresses = n.deps.Clocks.Mono.Now().Add(addressRetryPause)
+			}
 		}
 		committed = raft.CommitIndex()
 		now := n.deps.Clocks.Mono.Now()

@@ -105,7 +105,8 @@ func (n *Node) electable(raft *raftwire.Raft) leadership.Raft {
 // identify opens the identity of the node's disk, which decides on all connections to other nodes.
 func (n *Node) identify(raft *raftwire.Raft) error {
 	keeper, err := identity.Open(identity.Config{
-		Node: n.cfg.Node, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Members: n.cfg.Members, FormAfter: n.cfg.FormAfter, Traces: n.cfg.Traces,
+		Node: n.cfg.Node, Address: n.cfg.Address, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch,
+		Members: n.cfg.Members, FormAfter: n.cfg.FormAfter, Traces: n.cfg.Traces,
 	}, identity.Deps{
 		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono,
 		Logger: n.deps.Logger, Changed: n.peers.Retry, Halt: n.deps.Halt, SplitBrain: n.splitBrain,
@@ -115,6 +116,9 @@ func (n *Node) identify(raft *raftwire.Raft) error {
 	}
 	n.identity.Store(keeper)
 	n.peers.Identify(keeper)
+	if err := n.checkNotCopy(raft); err != nil {
+		return errors.Join(err, raft.Shutdown(context.Background()))
+	}
 	return nil
 }
 
@@ -158,7 +162,7 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
 		now := n.members(raft)
 		if !maps.Equal(now, known) {
 			if at := now[n.cfg.Node]; at != "" && at != n.cfg.Address && !isWildcard(n.cfg.Address) {
-				n.deps.Logger.Warn("the cluster expects this node at another address: start it there, or run `lockstep members set-address`",
+				n.deps.Logger.Warn(`the cluster expects this node at another address: see "Change IP addresses" in docs/run.md`,
 					"expected", at, "advertised", n.cfg.Address)
 			}
 			if network, can := n.deps.Network.(transport.Prefetcher); can {

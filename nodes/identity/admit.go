@@ -22,6 +22,7 @@ func (k *Keeper) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.
 	k.agreed[node] = problem == nil
 	if problem == nil {
 		k.heard[node], k.expelled = intro, ""
+		k.noteAddressRequest(intro)
 		if k.ready {
 			k.checkRollback(node, intro.GetMemory())
 		}

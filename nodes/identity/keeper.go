@@ -28,7 +28,8 @@ const remindAfter = time.Minute
 
 // Config configures a Keeper.
 type Config struct {
-	Node string
+	// Node is this node's ID, and Address its advertised address.
+	Node, Address string
 	// Cluster is the cluster's name. Epoch is the epoch of the node's data.
 	Cluster string
 	Epoch   uint64
@@ -87,6 +88,8 @@ type Keeper struct {
 	process uint64
 	// saving orders the writes of memories. It is taken while mu is held.
 	saving sync.Mutex
+	// addressRequests has room for one value.
+	addressRequests chan struct{}
 
 	mu       sync.Mutex
 	record   record
@@ -121,7 +124,7 @@ func Open(cfg Config, deps Deps) (*Keeper, error) {
 	k := &Keeper{
 		cfg: cfg, deps: deps, process: deps.Rand.Uint64() | 1, // never 0, which means no process
 		memories: make(map[string]memory), heard: make(map[string]*lockstepv1.Introduction), agreed: make(map[string]bool),
-		restarted: make(map[string]time.Time), opened: deps.Clock.Now(),
+		restarted: make(map[string]time.Time), opened: deps.Clock.Now(), addressRequests: make(chan struct{}, 1),
 	}
 	id := randomID(deps.Rand)
 	found, err := load(deps.Raft, recordKey, &k.record)
@@ -144,6 +147,7 @@ func Open(cfg Config, deps Deps) (*Keeper, error) {
 		k.record.Start++
 	}
 	k.record.Silent = true
+	k.beginMove()
 	save(deps.Raft, recordKey, k.record)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -200,13 +204,17 @@ func (k *Keeper) Introduce(node string) *lockstepv1.Introduction {
 		k.record.Silent = false
 		save(k.deps.Raft, recordKey, k.record)
 	}
-	return &lockstepv1.Introduction{
+	intro := &lockstepv1.Introduction{
 		Disk: k.record.Disk, ClusterId: k.record.Cluster, Forming: k.forming(),
 		Start: k.record.Start, Process: k.process,
 		Term:    k.deps.Raft.Term(),
 		Members: k.members(), LastTerm: k.deps.Raft.LastTerm(), LastIndex: k.deps.Raft.LastIndex(),
 		Memory: k.memories[node].message(), Alone: k.alone(), Epoch: k.epoch(), Unsettled: !k.settled(), Traces: k.cfg.Traces,
 	}
+	if k.record.Move.Pending {
+		intro.MovedFrom, intro.MovedTo = k.record.Move.From, k.cfg.Address
+	}
+	return intro
 }
 
 // Overhear records the introduction of a node that looked for another node and reached this one.
@@ -288,6 +296,7 @@ func (k *Keeper) Proceed() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.rebuilt()
+	k.advanceMove()
 	switch { // the reason for waiting is already recorded, so the results are ignored
 	case k.ready:
 	case !k.haltAt.IsZero() && !k.deps.Clock.Now().Before(k.haltAt):

@@ -41,6 +41,9 @@ type record struct {
 	Alone *Recovery `json:"alone,omitempty"`
 	// Outdated is the reason why no process may use this disk any more, or "".
 	Outdated string `json:"outdated,omitempty"`
+	// Address is the address that the node advertised at its last start.
+	Address string `json:"address,omitempty"`
+	Move    Move   `json:"move,omitzero"`
 }
 
 type member struct {

@@ -316,6 +316,16 @@ func (c *Cluster) Shutdown(name string) {
 	c.end(name, context.Canceled)
 }
 
+// AwaitExit waits until a node stops by itself, and returns its error.
+func (c *Cluster) AwaitExit(name string) error {
+	c.t.Helper()
+	m := c.nodes[name]
+	c.Await(name+" to exit", func() bool { return len(m.done) > 0 })
+	m.stop(nil)
+	m.node = nil
+	return <-m.done
+}
+
 func (c *Cluster) end(name string, cause error) {
 	c.t.Helper()
 	m := c.nodes[name]

@@ -23,6 +23,8 @@ type Config struct {
 	Epoch uint64
 	// Agent is the name and version of the program. Other nodes log it. It may be empty.
 	Agent string
+	// Fallbacks maps nodes to the addresses that are tried if they are unreachable at those of SetMembers.
+	Fallbacks map[string]string
 	// DialGrace is how long the node with the higher ID waits for the other node to connect before
 	// it dials.
 	DialGrace time.Duration

@@ -17,7 +17,7 @@ func (l *link) run(ctx context.Context) {
 	pause := time.Duration(0)
 	for ctx.Err() == nil {
 		if conn := l.current(); conn != nil {
-			pause = 0
+			pause, l.fallback = 0, ""
 			l.watch(ctx, conn)
 			continue
 		}
@@ -83,16 +83,22 @@ func (l *link) wait(ctx context.Context, d time.Duration) bool {
 }
 
 // dial makes one attempt to connect. It keeps an expiring connection unless the new one outlives it.
+// It uses the fallback address only right after the node was unreachable at its stored address.
 func (l *link) dial(ctx context.Context, expiring transport.Conn) error {
 	l.m.counts.dials.Add(1)
 	if l.m.cfg.Node > l.node {
 		testprobe.Reached(testprobe.PeersDialedTheLower)
 	}
 	l.mu.Lock()
-	address := l.address
+	stored := l.address
 	l.mu.Unlock()
+	address := cmp.Or(l.fallback, stored)
+	l.fallback = ""
 	conn, err := l.connect(ctx, address)
 	if err != nil {
+		if address == stored {
+			l.fallback = l.m.cfg.Fallbacks[l.node]
+		}
 		l.m.counts.dialFailures.Add(1)
 		return err
 	}
@@ -100,7 +106,7 @@ func (l *link) dial(ctx context.Context, expiring transport.Conn) error {
 		conn.Close("the certificate has not been renewed yet")
 		return nil
 	}
-	if err := l.introduce(ctx, conn); err != nil {
+	if err := l.introduce(ctx, conn, address != stored); err != nil {
 		conn.Close("rejected")
 		l.m.counts.dialFailures.Add(1)
 		return err

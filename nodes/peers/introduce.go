@@ -19,7 +19,7 @@ const introductions = transport.PurposeHeartbeat
 
 // introduce begins a connection that this node dialed. Both nodes introduce themselves, and each
 // decides whether the connection may carry anything else.
-func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
+func (l *link) introduce(ctx context.Context, conn transport.Conn, atFallback bool) error {
 	welcome, err := l.m.exchange(ctx, conn, l.node, l.m.identity.Introduce(l.node))
 	if err != nil {
 		return err
@@ -31,6 +31,11 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 		}
 		l.m.identity.Rejected(rejected)
 		return &RejectedError{Node: l.node, Problem: rejected}
+	}
+	if atFallback { // like a process that dials this node, it may be a copy
+		if other := l.checkDuplicate(ctx, conn.Peer(), intro); other != nil {
+			return &RejectedError{Node: l.node, Problem: other}
+		}
 	}
 	l.m.consult(ctx, l.node, intro)
 	own := l.m.identity.Admit(l.node, intro)

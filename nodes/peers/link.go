@@ -19,6 +19,8 @@ import (
 type link struct {
 	m    *Manager
 	node string
+	// fallback, if not empty, is the address for the next dial only. It belongs to run.
+	fallback string
 
 	mu      sync.Mutex
 	address string

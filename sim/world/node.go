@@ -159,6 +159,9 @@ func (n *node) build(
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
 	cfg.Node, cfg.Members = n.id, w.addresses(n.members)
+	if len(n.members) == 0 {
+		cfg.Address = w.address(n.id) // a cloned machine advertises the address of its original
+	}
 	cfg.Traces = n.traces
 	seen := &applied{node: n, gate: g}
 	return nodes.New(cfg, nodes.Deps{

@@ -20,7 +20,7 @@ func options(s *Settings) *pflag.FlagSet {
 		"how this node connects to other nodes: quic, tcp, or auto for QUIC unless UDP is blocked; it always accepts both")
 	f.StringVar(&s.Data, "data", s.Data, "directory for the log, the snapshots and the node's identity")
 	f.Var((*members)(&s.Members), "members", "nodes and addresses of a new cluster, identical on all nodes; "+
-		"used only while the data directory is empty; leave it empty to join an existing cluster")
+		"later used only to find members whose addresses have changed; leave it empty to join an existing cluster")
 	f.Var((*principals)(&s.Operators), "operators", "clients that may change members, "+
 		"policies and permissions while the cluster has no permissions, such as ops-*; empty: nobody; see \"lockstep acl\"")
 	f.StringVar(&s.TLS.CA, "tls-ca", s.TLS.CA, "PEM file with the certificates of the cluster's CAs")

@@ -1,0 +1,93 @@
+package nodes
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"lockstep/nodes/group/raftwire"
+)
+
+// This file handles nodes that start at a new address. DESIGN.md explains why that is safe.
+
+const (
+	// originalProbes is how often a moved node looks for its original before it starts, and
+	// originalProbePause is the pause before each attempt.
+	originalProbes     = 3
+	originalProbePause = 500 * time.Millisecond
+	// addressRetryPause is how long a leader waits after it could not store a requested address.
+	addressRetryPause = 5 * time.Second
+)
+
+// checkNotCopy returns an ErrOutdated if this node has a new address while it is still running at
+// the old one. It checks only a node that could find a quorum without the stored addresses. The
+// members reject and report any other copy.
+func (n *Node) checkNotCopy(raft *raftwire.Raft) error {
+	keeper := n.identity.Load()
+	othersMoved := slices.ContainsFunc(raft.Members(), func(m raftwire.Server) bool {
+		configured := n.cfg.Addresses[m.Node]
+		return m.Node != n.cfg.Node && configured != "" && configured != m.Address
+	})
+	if !keeper.Move().Pending || !othersMoved && len(raft.Voters()) > 1 {
+		return nil
+	}
+	n.deps.Logger.Info("this node has a new address; checking that it has left the old one", "old", keeper.Move().From, "new", n.cfg.Address)
+	for range originalProbes {
+		<-n.deps.Clocks.Mono.After(originalProbePause)
+		if n.processAtFormerAddress(n.lifetime) != 0 {
+			return keeper.MarkCopy()
+		}
+	}
+	return nil
+}
+
+// processAtFormerAddress returns the ID of another process of this member at its former address, or 0.
+func (n *Node) processAtFormerAddress(ctx context.Context) uint64 {
+	keeper, self := n.identity.Load(), n.cfg.Node
+	former := keeper.Move().From
+	if former == "" {
+		return 0
+	}
+	found := n.peers.IntroductionsAt(ctx, map[string]string{self: former})[self]
+	if found.GetClusterId() != keeper.ClusterID() || found.GetProcess() == keeper.Process(self) {
+		return 0
+	}
+	return found.GetProcess()
+}
+
+// storeAddresses stores the new address of each member that responds there, and no longer at its
+// stored address. It reports whether all requests are done.
+func (n *Node) storeAddresses(ctx context.Context, raft *raftwire.Raft) (done bool) {
+	keeper := n.identity.Load()
+	requested := keeper.RequestedAddresses()
+	if len(requested) == 0 {
+		return true
+	}
+	n.changing <- struct{}{}
+	defer func() { <-n.changing }()
+	term := raft.Term() // another leader may change the members during the probes
+	moved := slices.DeleteFunc(raft.Members(), func(m raftwire.Server) bool { return requested[m.Node] == "" })
+	stored := make(map[string]string)
+	for _, m := range moved {
+		stored[m.Node] = m.Address
+	}
+	atOld, atNew := n.peers.IntroductionsAt(ctx, stored), n.peers.IntroductionsAt(ctx, requested)
+	changing, cancel := n.timeout(changeTimeout)
+	defer cancel()
+	done = true
+	for _, m := range moved {
+		found := atNew[m.Node]
+		verified := atOld[m.Node] == nil && found.GetMovedFrom() == m.Address && found.GetProcess() == keeper.Process(m.Node)
+		m.Address = requested[m.Node]
+		if !verified || raftwire.CheckAddress(m.Address) != nil || raft.Term() != term {
+			done = false
+			continue
+		}
+		if err := raft.Put(changing, m); err != nil {
+			n.deps.Logger.Info("cannot store a member's new address; retrying", "peer", m.Node, "error", err)
+			return false
+		}
+		n.deps.Logger.Info("stored a member's new address", "peer", m.Node, "old", stored[m.Node], "new", m.Address)
+	}
+	return done
+}

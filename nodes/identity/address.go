@@ -1,0 +1,106 @@
+package identity
+
+import (
+	"fmt"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// formerAddressWatch is how long one process checks its former address for another process.
+const formerAddressWatch = 7 * 24 * time.Hour
+
+// Move is the latest change of this node's advertised address. The zero value means none.
+type Move struct {
+	// From is the address that the cluster had stored for the node at the time.
+	From string `json:"from"`
+	// Pending is set until the cluster stores any other address.
+	Pending bool `json:"pending,omitempty"`
+}
+
+// beginMove records a move if the advertised address has changed since the last start. An address
+// that merely differs from the stored one is not a move: that would undo `members set-address`.
+func (k *Keeper) beginMove() {
+	if k.record.Address == k.cfg.Address {
+		return
+	}
+	k.record.Address = k.cfg.Address
+	k.record.Move = Move{}
+	if stored := k.storedAddress(); stored != "" && stored != k.cfg.Address {
+		k.record.Move = Move{From: stored, Pending: true}
+	}
+}
+
+// advanceMove notes that a move is committed, and forgets it later. k.mu is held.
+func (k *Keeper) advanceMove() {
+	switch move := k.record.Move; {
+	case move.Pending && k.storedAddress() != move.From && k.settled():
+		k.record.Move.Pending = false
+	case !move.Pending && move.From != "" && k.deps.Clock.Since(k.opened) > formerAddressWatch:
+		k.record.Move = Move{}
+	default:
+		return
+	}
+	save(k.deps.Raft, recordKey, k.record)
+}
+
+func (k *Keeper) storedAddress() string { return find(k.own().GetMembers(), k.cfg.Node).GetAddress() }
+
+// Move returns the latest change of this node's address.
+func (k *Keeper) Move() Move {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.record.Move
+}
+
+// RequestedAddresses returns the members that have asked for a new address, with that address.
+// Another node may have withdrawn its request since it connected.
+func (k *Keeper) RequestedAddresses() map[string]string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	requested := make(map[string]string)
+	for _, m := range k.deps.Raft.Members() {
+		switch intro := k.heard[m.Node]; {
+		case m.Node == k.cfg.Node && k.record.Move == Move{From: m.Address, Pending: true}:
+			requested[m.Node] = k.cfg.Address
+		case intro.GetMovedFrom() == m.Address:
+			requested[m.Node] = intro.GetMovedTo()
+		}
+	}
+	return requested
+}
+
+// AddressRequests receives a value when a node that asks for a new address has connected.
+func (k *Keeper) AddressRequests() <-chan struct{} { return k.addressRequests }
+
+func (k *Keeper) noteAddressRequest(intro *lockstepv1.Introduction) {
+	if intro.GetMovedFrom() == "" {
+		return
+	}
+	select {
+	case k.addressRequests <- struct{}{}:
+	default:
+	}
+}
+
+// Process returns the ID of the node's process that was accepted last, or 0.
+func (k *Keeper) Process(node string) uint64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if node == k.cfg.Node {
+		return k.process
+	}
+	return k.memories[node].Process
+}
+
+// MarkCopy permanently disables this disk, because the original is running at the former address.
+// It returns the reason, which wraps ErrOutdated.
+func (k *Keeper) MarkCopy() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.record.Outdated = fmt.Sprintf("this data directory is a copy, because %s was already running at %s: delete the copy; "+
+		"to move a node, stop it before you copy its data; to test with real data, use `lockstepd backup restore FILE --rehearse DIR`",
+		k.cfg.Node, k.record.Move.From)
+	save(k.deps.Raft, recordKey, k.record)
+	return outdatedError(k.record.Outdated)
+}
