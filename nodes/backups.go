@@ -17,5 +17,20 @@ func (n *Node) Backup(w io.Writer) (backup.Header, error) {
 	return n.server.Backup(w)
 }
 
+// LastArrival returns the highest route number among the ranges that the cluster serves, or 0 if
+// the node is not ready. A backup with a lower last token predates the arrival of that range.
+func (n *Node) LastArrival() (number uint64) {
+	table := n.server.Routes()
+	if table == nil || n.Ready() != nil {
+		return 0
+	}
+	for _, route := range table.Routes {
+		if table.Owns(route) {
+			number = max(number, route.Number)
+		}
+	}
+	return number
+}
+
 // ReportBackups sets what the node's status says about its scheduled backups.
 func (n *Node) ReportBackups(state *lockstepv1.ScheduledBackups) { n.server.ReportBackups(state) }

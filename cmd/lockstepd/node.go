@@ -43,12 +43,19 @@ import (
 // runNode creates a node from its settings and runs it until ctx ends.
 func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (err error) {
 	s, recentLog := &loaded.Settings, new(report.Log)
-	logger := newLogger(s, io.MultiWriter(recentLog, stderr))
+	level, logOutput := new(slog.LevelVar), io.MultiWriter(recentLog, stderr)
+	level.Set(s.Log.Level)
+	logger := newLogger(s, level, logOutput)
 	identity, err := newIdentity(s, logger)
 	if err != nil {
 		return err
 	}
-	defer onSignal(identity.Reload, syscall.SIGHUP)()
+	// An operator is waiting for the report of a reload, so log.level does not apply to it.
+	reloader := &configReloader{started: loaded, level: level, logger: newLogger(s, slog.LevelInfo, logOutput)}
+	defer onSignal(func() {
+		reloader.reload()
+		identity.Reload()
+	}, syscall.SIGHUP)()
 	adminConfig, own, err := adminConfig(s, identity, logger)
 	if err != nil {
 		return err
@@ -154,7 +161,7 @@ func configFor(s *nodeconfig.Settings, directory *disk.Directory) (cfg nodes.Con
 	cfg = nodeConfig(s)
 	cfg.Epoch = directory.Identity().Epoch
 	if hasState(directory.Stores()) {
-		cfg.Members = nil // they have formed the cluster, and may have moved since
+		cfg.Members, cfg.Addresses = nil, s.Members // they have formed the cluster, and may have moved since
 		return cfg, nil
 	}
 	cfg.Traces, err = findTraces(s)
@@ -176,7 +183,7 @@ func scheduleOf(s *nodeconfig.Settings, node *nodes.Node, measured *metrics.Metr
 	return &backupfiles.Schedule{
 		Directory: s.Backup.Directory, Series: s.Cluster + "-" + s.Node,
 		Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree), Free: disk.Free,
-		Source: node.Backup, Logger: logger,
+		Source: node.Backup, LastArrival: node.LastArrival, Logger: logger,
 		Epoch: func() uint64 {
 			if node.Ready() != nil {
 				return 0

@@ -25,7 +25,7 @@ func serveCommand(stdout, stderr io.Writer) *cobra.Command {
 		Short: "Run one node",
 		Long: `Runs one node of a cluster. SIGTERM or SIGINT transfers its leadership and stops it cleanly; a
 second signal stops it at once. The node notices new certificate files within 10 seconds, and at once
-on SIGHUP.
+on SIGHUP. SIGHUP also applies log.level, and logs which other changed settings need a restart.
 
 You can set every option in the configuration file, under the name that --check prints, or as a
 flag. Flags override the file. Relative paths in the file are relative to its directory.`,
@@ -65,9 +65,9 @@ func load(loaded *nodeconfig.Loaded, file string) error {
 	return err
 }
 
-// newLogger returns a logger with the configured level and format.
-func newLogger(s *nodeconfig.Settings, w io.Writer) *slog.Logger {
-	options := &slog.HandlerOptions{Level: s.Log.Level}
+// newLogger returns a logger with the configured format.
+func newLogger(s *nodeconfig.Settings, level slog.Leveler, w io.Writer) *slog.Logger {
+	options := &slog.HandlerOptions{Level: level}
 	var handler slog.Handler = slog.NewTextHandler(w, options)
 	if s.Log.Format == nodeconfig.FormatJSON {
 		handler = slog.NewJSONHandler(w, options)

@@ -152,13 +152,19 @@ func timeOf(name, series string) (time.Time, bool) {
 }
 
 // Newest returns the backup in a directory whose name has the latest time, of whatever series.
+// Within one second, the log index decides.
 func Newest(directory string) (file string, err error) {
 	entries, err := os.ReadDir(directory)
 	var latest time.Time
 	for _, e := range entries {
 		series := e.Name()[:max(0, len(e.Name())-len("-"+timeLayout+Suffix))]
-		if at, named := timeOf(e.Name(), series); named && e.Type().IsRegular() && at.After(latest) {
-			file, latest = filepath.Join(directory, e.Name()), at
+		at, named := timeOf(e.Name(), series)
+		if !named || !e.Type().IsRegular() {
+			continue
+		}
+		path := filepath.Join(directory, e.Name())
+		if at.After(latest) || at.Equal(latest) && headerOf(path).Index > headerOf(file).Index {
+			file, latest = path, at
 		}
 	}
 	if file == "" && err == nil {

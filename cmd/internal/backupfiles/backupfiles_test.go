@@ -156,6 +156,9 @@ func run(t *testing.T, s *Schedule, d time.Duration) (last *lockstepv1.Scheduled
 	if s.Epoch == nil {
 		s.Epoch = func() uint64 { return 0 }
 	}
+	if s.LastArrival == nil {
+		s.LastArrival = func() uint64 { return 0 }
+	}
 	ctx, stop := context.WithTimeout(t.Context(), d)
 	defer stop()
 	s.Run(ctx)
@@ -260,4 +263,39 @@ func TestBackupsOfAnotherClusterAreNeverPruned(t *testing.T) {
 		ids = append(ids, headerOf(filepath.Join(dir, name)).ClusterID)
 	}
 	assert.Equal(t, []string{"old", "old", "new", "new"}, ids)
+}
+
+func TestArrivingRangesAreSavedWithoutDisplacingOlderBackups(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var broken error
+		s := &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 2}
+		s.Source = func(w io.Writer) (backup.Header, error) {
+			h := backup.Header{Cluster: "orders", LastToken: s.LastArrival(), Saved: time.Now()}
+			return h, errors.Join(broken, backup.Write(w, h, engine.New(engine.DefaultConfig(1)).View()))
+		}
+		run(t, s, 70*time.Minute)
+		regular, began := names(t, dir), time.Now()
+		require.Len(t, regular, 2)
+		check := func(token uint64, when string) {
+			newest, err := Newest(dir)
+			require.NoError(t, err)
+			assert.Equal(t, token, headerOf(newest).LastToken, when)
+			assert.ElementsMatch(t, []string{regular[0], regular[1], filepath.Base(newest)}, names(t, dir), when)
+		}
+		s.LastArrival = func() uint64 { return min(5, uint64(time.Since(began)/(3*time.Second))) }
+		run(t, s, time.Minute)
+		check(5, "after five moves")
+
+		s.LastArrival = func() uint64 { return 6 }
+		broken = errBroken
+		assert.EqualValues(t, 2, run(t, s, 90*time.Second).GetFailures(), "it retries after a minute")
+		broken = nil
+		run(t, s, 5*time.Second)
+		check(6, "after a restart")
+
+		kept := names(t, dir)
+		run(t, s, 5*time.Minute)
+		assert.Equal(t, kept, names(t, dir), "no range has arrived")
+	})
 }

@@ -17,8 +17,12 @@ import (
 // retryAfter is the pause after a failed backup, unless backups are more frequent.
 const retryAfter = time.Minute
 
-// epochPollInterval is how often a schedule asks for the epoch.
-const epochPollInterval = time.Second
+// pollInterval is how often a schedule checks for a new epoch or range.
+const pollInterval = time.Second
+
+// arrivalSuffix names the series of backups that follow the arrival of a range. Only the newest is
+// kept, in addition to Schedule.Keep, so that many moves cannot displace the regular backups.
+const arrivalSuffix = ".arrival"
 
 // Schedule writes backups regularly.
 type Schedule struct {
@@ -35,32 +39,43 @@ type Schedule struct {
 	Source func(io.Writer) (backup.Header, error)
 	Report func(*lockstepv1.ScheduledBackups)
 	// Epoch returns the epoch of the node's state, or 0 while the node cannot serve.
-	Epoch  func() uint64
-	Logger *slog.Logger
+	Epoch func() uint64
+	// LastArrival returns the lowest last token of a backup that has all ranges of the cluster.
+	LastArrival func() uint64
+	Logger      *slog.Logger
 }
 
 // Run writes backups until ctx ends. After a restart it counts the interval from the newest file. A
-// failed attempt is repeated, and changes no earlier backup. The first backup of an epoch is written at once.
+// failed attempt is repeated, and changes no earlier backup. The first backup of an epoch is written at once,
+// and so is an extra one when a range arrives from another cluster.
 func (s *Schedule) Run(ctx context.Context) {
 	state := &lockstepv1.ScheduledBackups{Directory: s.Directory, EveryNs: int64(s.Every)}
-	wait, epoch := s.first(state)
+	wait, newest := s.first(state), s.newestHeader(s.Series)
 	s.Report(state)
-	for s.await(ctx, wait, epoch) {
+	due := time.Now().Add(wait)
+	epoch, token := newest.Epoch, max(newest.LastToken, s.newestHeader(s.Series+arrivalSuffix).LastToken)
+	for s.await(ctx, wait, epoch, token) {
+		began := time.Now()
 		next := &lockstepv1.ScheduledBackups{
 			Directory: s.Directory, EveryNs: int64(s.Every), Failures: state.GetFailures(),
 			LastUnixNs: state.GetLastUnixNs(), LastFile: state.GetLastFile(), LastBytes: state.GetLastBytes(),
 		}
 		if now := s.Epoch(); now > epoch { // the last one lacks what a restore or a recovery has changed
-			epoch = now
+			epoch, due = now, began
 			next.LastUnixNs = 0
 			next.LastFile = ""
 			next.LastBytes = 0
 		}
-		wait = s.Every
-		began := time.Now()
-		saved, err := s.once(began)
+		token = max(token, s.LastArrival()) // after a failure, wait triggers the next attempt
+		regular := !began.Before(due)
+		saved, err := s.once(began, regular)
+		if regular && err == nil {
+			due = time.Now().Add(s.Every)
+		}
+		wait = time.Until(due)
 		if saved.File != "" {
 			epoch = max(epoch, saved.Backup.Epoch)
+			token = max(token, saved.Backup.LastToken)
 			next.LastUnixNs = saved.Backup.Saved.UnixNano()
 			next.LastFile = saved.File
 			next.LastBytes = uint64(saved.Bytes)
@@ -77,58 +92,68 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 }
 
-// await returns true after wait, or as soon as the node serves in a later epoch. It returns false if ctx ends first.
+// await returns true after wait, or as soon as the node serves in a later epoch or a range has
+// arrived after token. It returns false if ctx ends first.
 // An earlier epoch does not count: nodes that have lost their disks may form an empty cluster by mistake, and its backup
 // must not become the newest one early.
-func (s *Schedule) await(ctx context.Context, wait time.Duration, epoch uint64) bool {
+func (s *Schedule) await(ctx context.Context, wait time.Duration, epoch, token uint64) bool {
 	for due := time.After(wait); ; {
 		select {
 		case <-ctx.Done():
 			return false
 		case <-due:
 			return true
-		case <-time.After(epochPollInterval):
-			if s.Epoch() > epoch {
+		case <-time.After(pollInterval):
+			if s.Epoch() > epoch || s.LastArrival() > token {
 				return true
 			}
 		}
 	}
 }
 
-// first returns when the next backup is due, and the epoch of the newest existing one, which it also records in state.
-func (s *Schedule) first(state *lockstepv1.ScheduledBackups) (wait time.Duration, epoch uint64) {
+// first returns when the next backup is due, and records the newest existing one in state.
+func (s *Schedule) first(state *lockstepv1.ScheduledBackups) time.Duration {
 	files, at, err := List(s.Directory, s.Series)
 	if err != nil { // report it at startup, while an operator is watching
 		state.Problem = err.Error()
 		s.Logger.Error("the directory for backups cannot be used", "error", err)
 	}
 	if len(files) == 0 {
-		return min(retryAfter, s.Every), 0 // until the node takes part in its cluster
+		return min(retryAfter, s.Every) // until the node takes part in its cluster
 	}
 	last := len(files) - 1
 	state.LastFile, state.LastUnixNs = files[last], at[last].UnixNano()
-	return min(max(min(retryAfter, s.Every), time.Until(at[last].Add(s.Every))), s.Every), epochOf(files[last])
+	return min(max(min(retryAfter, s.Every), time.Until(at[last].Add(s.Every))), s.Every)
 }
 
-// epochOf returns the epoch of a backup, or 0 if the file is unreadable or damaged.
-func epochOf(file string) uint64 {
-	f, err := os.Open(file)
+// newestHeader returns the header of the newest backup of a series. It is zero if there is none, or
+// if the file is unreadable or damaged.
+func (s *Schedule) newestHeader(series string) backup.Header {
+	files, _, _ := List(s.Directory, series)
+	if len(files) == 0 {
+		return backup.Header{}
+	}
+	f, err := os.Open(files[len(files)-1])
 	if err != nil {
-		return 0
+		return backup.Header{}
 	}
 	defer f.Close()
 	h, err := backup.Check(f)
 	if err != nil {
-		return 0
+		return backup.Header{}
 	}
-	return h.Epoch
+	return h
 }
 
-func (s *Schedule) once(now time.Time) (Saved, error) {
+func (s *Schedule) once(now time.Time, regular bool) (Saved, error) {
+	series, keep := s.Series, s.Keep
+	if !regular {
+		series, keep = s.Series+arrivalSuffix, 1
+	}
 	if _, _, err := List(s.Directory, s.Series); err != nil {
 		return Saved{}, err
 	}
-	saved, err := Add(s.Directory, s.Series, now, func(w io.Writer) error {
+	saved, err := Add(s.Directory, series, now, func(w io.Writer) error {
 		if s.MinFree > 0 {
 			w = &spaceCheckingWriter{Writer: w, directory: s.Directory, minFree: s.MinFree, free: s.Free}
 		}
@@ -138,7 +163,7 @@ func (s *Schedule) once(now time.Time) (Saved, error) {
 	if err != nil {
 		return Saved{}, err
 	}
-	if _, err := Prune(s.Directory, s.Series, saved.Backup.ClusterID, s.Keep, now); err != nil {
+	if _, err := Prune(s.Directory, series, saved.Backup.ClusterID, keep, now); err != nil {
 		return saved, fmt.Errorf("the backup is complete, but older ones cannot be removed: %w", err)
 	}
 	return saved, nil

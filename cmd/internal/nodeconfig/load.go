@@ -57,6 +57,34 @@ func (l *Loaded) ReadFile(name string) error {
 	return l.read(data)
 }
 
+// Reread returns the valid configuration that a restart with the same flags would use.
+func (l *Loaded) Reread() (*Loaded, error) {
+	next := New()
+	var err error
+	l.Flags.VisitAll(func(f *pflag.Flag) {
+		if f.Changed {
+			err = errors.Join(err, next.Flags.Set(f.Name, f.Value.String()))
+		}
+	})
+	if err == nil && l.File != "" {
+		err = next.ReadFile(l.File)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return next, next.Validate()
+}
+
+// ChangedKeys returns the keys of all options that have another value in next.
+func (l *Loaded) ChangedKeys(next *Loaded) (keys []string) {
+	l.Flags.VisitAll(func(f *pflag.Flag) {
+		if f.Value.String() != next.Flags.Lookup(f.Name).Value.String() {
+			keys = append(keys, keyOf(f))
+		}
+	})
+	return keys
+}
+
 func (l *Loaded) read(data []byte) error {
 	root, err := configfile.Document(l.File, data)
 	if err != nil {

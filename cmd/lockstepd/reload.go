@@ -1,0 +1,41 @@
+//go:build unix
+
+package main
+
+import (
+	"log/slog"
+	"strings"
+
+	"lockstep/cmd/internal/nodeconfig"
+)
+
+// configReloader compares the configuration file with the settings of the running node.
+type configReloader struct {
+	// started has the settings with which the node was started.
+	started *nodeconfig.Loaded
+	level   *slog.LevelVar
+	logger  *slog.Logger
+}
+
+// reload applies log.level, and reports every other changed setting as needing a restart. It logs
+// the names of settings, never their values.
+func (r *configReloader) reload() {
+	next, err := r.started.Reread()
+	if err != nil {
+		r.logger.Error("the configuration file is invalid; no setting was changed, and a restart would fail", "error", err)
+		return
+	}
+	applied := "none"
+	if r.level.Level() != next.Log.Level {
+		applied = "log.level"
+		r.level.Set(next.Log.Level)
+	}
+	next.Log.Level = r.started.Log.Level
+	pending := r.started.ChangedKeys(next)
+	if len(pending) == 0 {
+		r.logger.Info("reloaded the configuration", "applied", applied)
+		return
+	}
+	r.logger.Warn("reloaded the configuration; some changed settings need a restart",
+		"applied", applied, "restart_required", strings.Join(pending, ","))
+}
