@@ -92,13 +92,16 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 			}
 		}
 		config := filepath.Join(c.Data, restored.Name, "node.yaml")
-		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config)
+		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config, "--old-cluster-stopped")
 		assert.Equal(t, 1, code, out)
 		assert.Contains(t, out, "nodes of the old cluster are still running: "+left.Name+";")
 		left.Kill(t)
 		c.Wipe(t, left)
 		before = highest.Load()
 		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config)
+		require.NotZero(t, code, out)
+		assert.Contains(t, out, "add --old-cluster-stopped")
+		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config, "--old-cluster-stopped")
 		require.Zero(t, code, out)
 		restored.Start(t)
 		harness.Eventually(t, "the restored node to wait for the others", func() bool {

@@ -99,7 +99,8 @@ func rivalServes(t *testing.T, c splitCluster) {
 		n.Kill(t)
 	}
 	recovery := harness.Start(t, harness.Command{
-		Path: harness.Binary(t, "lockstepd"), Args: []string{"recover", "--config", c.Layout().Config(c.healthy.Name), "--accept-loss"},
+		Path: harness.Binary(t, "lockstepd"),
+		Args: []string{"recover", "--config", c.Layout().Config(c.healthy.Name), "--accept-loss", "--old-cluster-stopped"},
 	})
 	require.Zero(t, recovery.Wait(t), recovery.Output())
 	for _, n := range c.Nodes {

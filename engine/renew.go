@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
+	"lockstep/engine/authz"
 	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/logtime"
@@ -82,6 +84,33 @@ func (e *Engine) Renew(epoch uint64, keepLeases time.Duration) (*View, error) {
 	e.federation = e.federation.unconfirm(after + 1)
 	e.leadership = Leadership{}
 	return e.View(), nil
+}
+
+// Attach gives an empty routing table to a saved state that has none, and must be followed by Renew.
+// The restored cluster then needs an activation, even if its leader's configuration lacks the federation.
+func (e *Engine) Attach(name, cluster string) {
+	if e.federation == nil {
+		e.federation = &federation{table: new(e.emptyTable(name, cluster))}
+	}
+}
+
+// Detach prepares a saved state for a restore rehearsal, and must be followed by Renew. It removes
+// what refers to the original cluster's surroundings: the routing table, passwords and revocations.
+// ACL rules and quotas stay, except that operator gets all permissions.
+func (e *Engine) Detach(operator string) {
+	e.federation = nil
+	if e.acl == nil {
+		return
+	}
+	list := authz.List{Quotas: e.acl.Quotas}
+	if len(e.acl.Rules) > 0 {
+		list.Rules = slices.DeleteFunc(slices.Clone(e.acl.Rules), func(r authz.Rule) bool {
+			return r.Principal == operator && r.Path == everything
+		})
+		list.Rules = append(list.Rules, authz.Rule{Principal: operator, Path: everything, Permissions: authz.Admin})
+		list.Sort()
+	}
+	e.acl = &acl{List: list, version: e.acl.version + 1}
 }
 
 // enterNewEpoch leaves a session to its expiry. The client may have sent heartbeats after the state was

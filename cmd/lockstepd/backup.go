@@ -34,7 +34,7 @@ cluster, use "lockstep backup save".
 After a restore, the cluster begins a new epoch: fencing tokens continue above all earlier ones,
 and the clients' old sessions end. docs/repair.md has the steps.`,
 		Example: `  lockstepd backup inspect orders-20260501T030000Z.backup
-  lockstepd backup restore orders-20260501T030000Z.backup --config /etc/lockstep/node.yaml`,
+  lockstepd backup restore orders-20260501T030000Z.backup --rehearse rehearsal`,
 		Args: cmdline.NoSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +20,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"lockstep/api/routes"
 	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstepd/internal/livenodes"
+	"lockstep/internal/prose"
 	"lockstep/nodes/audit/auditlog"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
@@ -37,10 +40,35 @@ var errDirectory = errors.New("the data directory cannot be used")
 // errOldCluster is returned if nodes of the cluster that a restore would replace are still running.
 var errOldCluster = errors.New("nodes of the old cluster are still running")
 
+// stoppedFlag asserts what a restore or a recovery cannot verify. In a federation, the activation
+// asks for it instead.
+const (
+	stoppedFlag   = "old-cluster-stopped"
+	stoppedUsage  = "assert that the old nodes are permanently stopped, and that their lock holders have stopped"
+	stoppedAdvice = "unreachable nodes of the old cluster may still be running, and both clusters would grant the same locks; " +
+		"stop the old nodes permanently, stop their lock holders or wait for the longest TTL, and then add --" + stoppedFlag
+)
+
 type restoreFlags struct {
 	config, members string
-	rename          bool
+	rehearsal       string
+	stopped         bool
 	above           uint64
+	keepLeases      *time.Duration
+	format          *render.Format
+}
+
+// restored is the result of a restore or a rehearsal.
+type restored struct {
+	recovery.Begun
+	Node      string        `json:"node"`
+	Directory string        `json:"directory"`
+	Backup    backup.Header `json:"backup"`
+	// Ranges is nil unless the backup is from a federation.
+	Ranges []string `json:"ranges,omitzero"`
+	// NodeConfig and ClientConfig are the files that a rehearsal has written.
+	NodeConfig   string `json:"node_config,omitempty"`
+	ClientConfig string `json:"client_config,omitempty"`
 }
 
 // The values of restoreFlags.members.
@@ -67,7 +95,7 @@ func (f *restoreFlags) membersOf(s *nodeconfig.Loaded, h backup.Header) (map[str
 	case fromConfig:
 		return configured, nil
 	case "":
-		if f.rename || maps.Equal(configured, saved) {
+		if maps.Equal(configured, saved) {
 			return configured, nil
 		}
 		return nil, usagef("backup restore: which members should the restored cluster have?\n"+
@@ -98,6 +126,13 @@ must be stopped. Then start this node, and after it the other members with empty
 They copy the data. The cluster serves as soon as a majority of the members has it. If only one
 node has lost its disk, do not restore: "lockstep members replace" brings it back, with all data.
 
+Unreachable nodes may still be running, so you must confirm with --old-cluster-stopped that the old
+nodes and their lock holders have stopped. In a federation, "lockstep routes activate" asks for that
+instead, and the restored cluster serves no path until then.
+
+To test a backup while production is running, use --rehearse. It creates a separate single-node
+cluster on loopback, with its own name, CA and client configuration.
+
 The members are those of the backup, or those in the configuration of the node, which may have other
 names and addresses. If the two differ, choose with --members.
 
@@ -111,11 +146,11 @@ and permissions stay.
 The new tokens depend on the clock of this machine. They can be too low only if this backup was
 restored before, on a machine whose clock was ahead, and the audit log of that time is not in the
 data directory. Then name the highest token that any resource has seen with --above-token.`,
-		Example: `  lockstepd backup restore orders.backup --config /etc/lockstep/node.yaml
-  lockstepd backup restore orders.backup --config staging.yaml --rename`,
+		Example: `  lockstepd backup restore orders.backup --config /etc/lockstep/node.yaml --old-cluster-stopped
+  lockstepd backup restore orders.backup --rehearse rehearsal`,
 		Args: rangeArgs(1, 1, "FILE"),
 	}
-	format := render.OutputFlag(cmd)
+	f.format = render.OutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.config, "config", nodeconfig.StandardFile, "configuration `file` of the node, as for \"lockstepd serve\"")
 	for _, option := range []string{"node", "advertise"} { // several nodes may share a configuration file without them
@@ -123,86 +158,132 @@ data directory. Then name the highest token that any resource has seen with --ab
 	}
 	flags.StringVar(&f.members, "members", "", "`list` to take the members from, if they differ: backup or config")
 	_ = cmd.RegisterFlagCompletionFunc("members", cobra.FixedCompletions([]string{fromBackup, fromConfig}, cobra.ShellCompDirectiveNoFileComp))
-	flags.BoolVar(&f.rename, "rename", false, "allow a backup of a cluster with another name")
+	flags.BoolVar(&f.stopped, stoppedFlag, false, stoppedUsage)
+	flags.StringVar(&f.rehearsal, "rehearse", "", "restore to a separate test cluster in this new `directory`")
 	flags.Uint64Var(&f.above, "above-token", 0, "begin above this fencing `token`")
-	keepLeases := nodeconfig.KeepLeasesFlag(flags)
+	f.keepLeases = nodeconfig.KeepLeasesFlag(flags)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := s.ReadFile(f.config); err != nil {
-			return fmt.Errorf("%w; specify the file with --config", err)
+		if !flags.Changed("rehearse") {
+			return f.restore(cmd.Context(), s, args[0], stdout, stderr)
 		}
-		if err := s.Validate(); err != nil {
-			return err
-		}
-		quiet := slog.New(slog.DiscardHandler)
-		if isNodeRunning(s.Data) {
-			return fmt.Errorf("%w: %w: a node runs on %s: %s; to restore the backup, stop all nodes first",
-				errDirectory, disk.ErrNotEmpty, s.Data, replaceHint)
-		}
-		if err := offline.CheckUnused(s.Data, quiet); err != nil { // before a long file is read
-			return offlineDirectoryError(err)
-		}
-		_, missing := os.Stat(s.Data)
-		saved, state, err := readBackup(args[0])
-		if err != nil {
-			return err
-		}
-		h := saved.Backup
-		if h.Cluster != s.Cluster && !f.rename {
-			return usagef("backup restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename",
-				saved.File, h.Cluster, f.config, s.Cluster)
-		}
-		table := state.Engine.Routes()
-		if table != nil && table.Cluster != s.Cluster {
-			return usagef("backup restore: cluster %s belongs to federation %s, and would serve no path under another name: "+
-				"restore it as %[1]s", table.Cluster, table.Federation)
-		}
-		members, err := f.membersOf(s, h)
-		if err != nil {
-			return err
-		}
-		if h.Cluster == s.Cluster {
-			if err := checkClusterStopped(cmd.Context(), stderr, s, h, members); err != nil {
-				return err
+		for _, name := range []string{"config", "node", "advertise", "members", stoppedFlag} {
+			if flags.Changed(name) {
+				return usagef("backup restore: --rehearse creates a separate cluster with its own configuration: remove --%s", name)
 			}
 		}
-		state.Later, _ = auditlog.LastEntry(s.AuditDirectory())
-		begun, err := offline.Create(s.Data, state, recovery.Config{
-			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, KeepLeases: *keepLeases,
-			Rand: system.Rand(),
-		}, quiet)
-		if err != nil {
-			return offlineDirectoryError(err)
-		}
-		time.Sleep(time.Second) // another restore of this backup must get tokens of its own: see recovery.Next
-		switch {
-		case table != nil:
-			defer notef(stderr, "the cluster belongs to federation %s, and SERVES NO PATH until you activate it. "+
-				"When it runs: lockstep routes activate %s; see docs/scaling.md", table.Federation, s.Cluster)
-		case s.Federation != "":
-			defer notef(stderr, "the backup is older than federation %s, and the cluster SERVES NO PATH until you activate it. "+
-				"When it runs: lockstep routes activate %s --address %s, at another cluster; see docs/scaling.md",
-				s.Federation, s.Cluster, s.AdvertiseAddress())
-		}
-		if *format != render.Table {
-			return render.Document(stdout, *format, struct {
-				recovery.Begun
-				Node      string        `json:"node"`
-				Directory string        `json:"directory"`
-				Backup    backup.Header `json:"backup"`
-			}{begun, s.Node, s.Data, h})
-		}
-		err = render.Fprintf(stdout, "%s", render.Lines(restoredText(s, h, begun, *keepLeases, members)))
-		if err == nil && missing != nil && os.Geteuid() == 0 {
-			err = render.Fprintf(stdout, "\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n", s.Data, s.Data)
-		}
-		return err
+		return f.rehearse(args[0], stdout)
 	}
 	return cmd
 }
 
+// restore writes a backup to the data directory of the configured node.
+func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file string, stdout, stderr io.Writer) error {
+	if err := s.ReadFile(f.config); err != nil {
+		return fmt.Errorf("%w; specify the file with --config", err)
+	}
+	if err := s.Validate(); err != nil {
+		return err
+	}
+	quiet := slog.New(slog.DiscardHandler)
+	if isNodeRunning(s.Data) {
+		return fmt.Errorf("%w: %w: a node runs on %s: %s; to restore the backup, stop all nodes first",
+			errDirectory, disk.ErrNotEmpty, s.Data, replaceHint)
+	}
+	if err := offline.CheckUnused(s.Data, quiet); err != nil { // before a long file is read
+		return offlineDirectoryError(err)
+	}
+	_, missing := os.Stat(s.Data)
+	saved, state, err := readBackup(file)
+	if err != nil {
+		return err
+	}
+	h, table := saved.Backup, state.Engine.Routes()
+	if err := checkBackupOrigin(s, saved.File, h.Cluster, table); err != nil {
+		return err
+	}
+	members, err := f.membersOf(s, h)
+	if err != nil {
+		return err
+	}
+	if err := checkClusterStopped(ctx, stderr, s, h, members); err != nil {
+		return err
+	}
+	federated := table != nil || s.Federation != ""
+	if !federated && !f.stopped {
+		return usagef("backup restore: %s; %s", stoppedAdvice, rehearseHint)
+	}
+	result := restored{Node: s.Node, Directory: s.Data, Backup: h, Ranges: savedRanges(table)}
+	state.Later, _ = auditlog.LastEntry(s.AuditDirectory())
+	result.Begun, err = offline.Create(s.Data, state, recovery.Config{
+		Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, KeepLeases: *f.keepLeases,
+		Federation: s.Federation, Rand: system.Rand(),
+	}, quiet)
+	if err != nil {
+		return offlineDirectoryError(err)
+	}
+	time.Sleep(time.Second) // another restore of this backup must get tokens of its own: see recovery.Next
+	if *f.format != render.Table {
+		return render.Document(stdout, *f.format, result)
+	}
+	text := restoredText(s, h, result.Begun, *f.keepLeases, members)
+	if federated {
+		text += "\n" + rangesText(result.Ranges) + activationText(s.Cluster, members[s.Node])
+	}
+	if missing != nil && os.Geteuid() == 0 {
+		text += fmt.Sprintf("\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n",
+			s.Data, prose.ShellArg(s.Data, "DIR"))
+	}
+	return render.Fprintf(stdout, "%s", render.Lines(text))
+}
+
+const rehearseHint = "to test the backup, use --rehearse DIR instead of --config"
+
+// checkBackupOrigin rejects a backup of another cluster or federation than the configured one.
+func checkBackupOrigin(s *nodeconfig.Loaded, file, cluster string, table *routes.Table) error {
+	const mismatch = "backup restore: %s is from %s %q, but %s is for %[2]s %[5]q: choose the matching backup or configuration; %s"
+	switch {
+	case cluster != s.Cluster:
+		return usagef(mismatch, file, "cluster", cluster, s.File, s.Cluster, rehearseHint)
+	case table != nil && s.Federation != "" && table.Federation != s.Federation:
+		return usagef(mismatch, file, "federation", table.Federation, s.File, s.Federation, rehearseHint)
+	}
+	return nil
+}
+
+// savedRanges returns the ranges whose data a state with this table has, or nil without a table.
+func savedRanges(table *routes.Table) []string {
+	if table == nil {
+		return nil
+	}
+	ranges := []string{}
+	for _, route := range table.Routes.OwnedBy(table.Cluster) {
+		if !route.Pending() {
+			ranges = append(ranges, route.Range.String())
+		}
+	}
+	return ranges
+}
+
+// rangesText formats the result of savedRanges as a line.
+func rangesText(ranges []string) string {
+	if ranges == nil {
+		return ""
+	}
+	return "Ranges in the saved data: " + cmp.Or(strings.Join(ranges, ", "), "none") + "\n"
+}
+
+// activationText explains the step that follows a restore or a recovery in a federation.
+func activationText(cluster, address string) string {
+	return fmt.Sprintf(`The cluster belongs to a federation, and SERVES NO PATH until you activate it. Once it is running,
+run this at another cluster, if there is one:
+  lockstep routes activate %s --address %s
+That command names the ranges whose data is missing, and what you must confirm. See docs/scaling.md.
+`, cluster, prose.ShellArg(address, "ADDRESS"))
+}
+
 // checkClusterStopped returns an error if a node of the old cluster is still running, because clients would keep using it.
 func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Loaded, h backup.Header, members map[string]string) error {
-	addresses := maps.Clone(members)
+	addresses := make(map[string]string)
 	for _, m := range h.Members {
 		addresses[m.Node] = m.Address
 	}
@@ -219,7 +300,7 @@ func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Lo
 			return nil, err
 		}
 		return own, own.Check()
-	}, addresses)
+	}, addresses, members, s.Members)
 	switch {
 	case err != nil: // the node may get its certificate after its data
 		notef(stderr, "could not check whether nodes of the old cluster are still running: %s", err.Error())
@@ -248,10 +329,9 @@ func restoredText(s *nodeconfig.Loaded, h backup.Header, begun recovery.Begun, k
 		return text + fmt.Sprintf("Next: start %s. Then add more nodes with \"lockstep members add\".\n", s.Node)
 	}
 	return text + fmt.Sprintf(`Next:
-  1. Make sure that no node of the old cluster is running.
-  2. Make sure that the data directories of the other members are empty: %[1]s. Do not restore
+  1. Make sure that the data directories of the other members are empty: %[1]s. Do not restore
      the backup there, because they copy the data.
-  3. Start %[2]s, and then the others. The cluster serves as soon as %[3]d members have the data: lockstep status
+  2. Start %[2]s, and then the others. The cluster serves as soon as %[3]d members have the data: lockstep status
 `, strings.Join(others, ", "), s.Node, len(members)/2+1)
 }
 

@@ -36,7 +36,6 @@ func TestRestoredClusterHasTheMembersThatTheOperatorMeans(t *testing.T) {
 		"no list, one node":   {saved: alone, want: alone},
 		"those of the backup": {flags: restoreFlags{members: "backup"}, saved: later, configured: formed, want: later},
 		"a new list":          {flags: restoreFlags{members: "config"}, saved: later, configured: formed, want: formed},
-		"a trial":             {flags: restoreFlags{rename: true}, saved: later, configured: formed, want: formed},
 		"a typo":              {flags: restoreFlags{members: "both"}, saved: formed, configured: formed},
 	} {
 		t.Run(name, func(t *testing.T) {

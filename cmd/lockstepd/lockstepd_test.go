@@ -127,7 +127,7 @@ func TestDirectoryOfAnotherNodeIsNotToBeRemoved(t *testing.T) {
 	_, err = openDirectory(&s.Settings, logger)
 	require.ErrorIs(t, err, disk.ErrLocked)
 	require.ErrorContains(t, err, "this node is already running")
-	require.ErrorContains(t, recoverFrom(t.Context(), &s.Settings, "", false, 0 /* keepLeases */, io.Discard), "stop this node first")
+	require.ErrorContains(t, recoverFrom(t.Context(), &s.Settings, "", recoverOptions{accept: false}, io.Discard), "stop this node first")
 	s.Node = "n3"
 	for _, running := range []bool{true, false} {
 		_, err = openDirectory(&s.Settings, logger)

@@ -32,10 +32,15 @@ import (
 // recoverFlags are the options of a node that matter to recover. The others are accepted, but not shown.
 var recoverFlags = []string{"node", "cluster", "data", "listen", "advertise", "tls-ca", "tls-certificate", "tls-key"}
 
+type recoverOptions struct {
+	accept, stopped bool
+	keepLeases      *time.Duration
+}
+
 func recoverCommand(stdout io.Writer) *cobra.Command {
 	loaded := nodeconfig.New()
 	var file string
-	var accept bool
+	var o recoverOptions
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Continue with one node after a majority of the disks is lost",
@@ -50,33 +55,35 @@ term, and of those with the highest entry. The node must be stopped.
 With --accept-loss, a new epoch begins. The node becomes the only member of a cluster with the same
 name, a new ID, and all locks, values and rules that the directory has. Fencing tokens continue above
 all earlier ones. Old clients keep their locks as long as they may have been promised. Nodes with old
-data cannot join; add them again with empty data directories.
+data cannot join; add them again with empty data directories. Outside a federation, you must also
+confirm with --old-cluster-stopped that the other nodes and the lock holders have stopped.
 
 The node serves two seconds after its start. Until then, it looks for other nodes that were recovered
 from the same cluster. If two of them reach each other, at most one continues, and the other halts
 and says so.
 
 All options of "lockstepd serve" are accepted.`,
-		Example: `  lockstepd recover --config node.yaml                  # shows what would happen
-  lockstepd recover --config node.yaml --accept-loss    # on one node only`,
+		Example: `  lockstepd recover --config node.yaml                                        # shows what would happen
+  lockstepd recover --config node.yaml --accept-loss --old-cluster-stopped    # on one node only`,
 		Args: noArgs,
 	}
-	keepLeases := nodeconfig.KeepLeasesFlag(cmd.Flags())
+	o.keepLeases = nodeconfig.KeepLeasesFlag(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := load(loaded, file); err != nil {
 			return err
 		}
-		return recoverFrom(cmd.Context(), &loaded.Settings, file, accept, *keepLeases, stdout)
+		return recoverFrom(cmd.Context(), &loaded.Settings, file, o, stdout)
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration file of the node, in YAML")
-	cmd.Flags().BoolVar(&accept, "accept-loss", false, "begin a new epoch with the data of this node; run this on one node only")
+	cmd.Flags().BoolVar(&o.stopped, stoppedFlag, false, stoppedUsage)
+	cmd.Flags().BoolVar(&o.accept, "accept-loss", false, "begin a new epoch with the data of this node; run this on one node only")
 	loaded.Flags.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(recoverFlags, f.Name) })
 	cmd.Flags().AddFlagSet(loaded.Flags)
 	return cmd
 }
 
 // recoverFrom reports what the data directory has. If the loss is accepted, it begins a new epoch.
-func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, accept bool, keepLeases time.Duration, out io.Writer) error {
+func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o recoverOptions, out io.Writer) error {
 	quiet := slog.New(slog.DiscardHandler)
 	have, err := offline.Read(s.Data, quiet)
 	switch {
@@ -93,11 +100,13 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, accep
 			s.Data, have.Identity.Node, have.Identity.Cluster, s.Node, s.Cluster)
 	}
 	others := slices.DeleteFunc(slices.Clone(have.End.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
-	rivals := make(map[string]string)
+	rivals, configured := make(map[string]string), make(map[string]string)
 	for _, m := range others {
 		rivals[m.Node] = m.Address
+		configured[m.Node] = cmp.Or(s.Members[m.Node], m.Address)
 	}
-	run, err := livenodes.Find(ctx, "lockstepd recover", s.Cluster, func() (*certs.Credentials, error) { return credentials(s) }, rivals)
+	run, err := livenodes.Find(ctx, "lockstepd recover", s.Cluster,
+		func() (*certs.Credentials, error) { return credentials(s) }, rivals, configured)
 	if err != nil {
 		return err
 	}
@@ -118,16 +127,22 @@ Everything that the cluster did after this entry is lost: locks that were grante
 Later runs are forgotten too, so run-once jobs may run again.
 If another node has its disk, run this command there, too, and continue on the node whose log ends last.
 `)
-	if !accept {
+	if !o.accept {
 		_, err := fmt.Fprintf(out, `
-Nothing has been changed. To begin a new epoch with this data, on this node only:
-  lockstepd recover%s --accept-loss
+Nothing has been changed. To begin a new epoch with this data, stop the other nodes permanently, and
+stop the lock holders or wait for the longest TTL. Then run, on this node only:
+  lockstepd recover%s --accept-loss --old-cluster-stopped
 `, configFlag(file))
 		return err
 	}
+	federated := s.Federation != "" || have.Engine.Routes() != nil
+	if !federated && !o.stopped {
+		return usagef("recover: %s", stoppedAdvice)
+	}
+	address := addressOf(s, have.End.Servers)
 	begun, old, err := offline.Renew(s.Data, recovery.Config{
-		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: addressOf(s, have.End.Servers)},
-		Others: rivals, Now: time.Now(), KeepLeases: keepLeases, Rand: system.Rand(),
+		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: address}, Federation: s.Federation,
+		Others: rivals, Now: time.Now(), KeepLeases: *o.keepLeases, Rand: system.Rand(),
 	}, quiet)
 	if errors.Is(err, recovery.ErrClock) {
 		return coded(exitcode.Config, "recover: %w", err)
@@ -146,13 +161,10 @@ What to do next:
   2. Remove the data directories of all other nodes. The cluster rejects their old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
-`, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.Kept.Explain(keepLeases), configFlag(file))
-	if err == nil && (s.Federation != "" || have.Engine.Routes() != nil) {
-		_, err = fmt.Fprint(out, `
-The cluster belongs to a federation, and SERVES NO PATH until you activate it.
-After step 1:  lockstep routes activate CLUSTER
-After step 3, for the new addresses:  lockstep routes sync
-`)
+`, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.Kept.Explain(*o.keepLeases), configFlag(file))
+	if err == nil && federated {
+		_, err = fmt.Fprintf(out, "\n%s%sAfter step 3, publish the new addresses:  lockstep routes sync\n",
+			rangesText(savedRanges(have.Engine.Routes())), activationText(s.Cluster, address))
 	}
 	return err
 }

@@ -44,7 +44,8 @@ func (c *Cluster) Must(t testing.TB, args ...string) string {
 // Restore restores a backup into a stopped node's data directory, and returns the command's output.
 func (c *Cluster) Restore(t testing.TB, node, file string, flags ...string) string {
 	t.Helper()
-	return MustLockstepd(t, append([]string{"backup", "restore", file, "--config", c.Layout().Config(node)}, flags...)...)
+	args := []string{"backup", "restore", file, "--config", c.Layout().Config(node), "--old-cluster-stopped"}
+	return MustLockstepd(t, append(args, flags...)...)
 }
 
 // RunLockstepd runs a lockstepd command and waits for it to exit.

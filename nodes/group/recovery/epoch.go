@@ -40,6 +40,9 @@ type State struct {
 type Config struct {
 	// Cluster is the cluster's name. Node is the node that gets the state.
 	Cluster, Node string
+	// Federation, if not empty, makes the cluster wait for its activation even if the state predates
+	// the federation.
+	Federation string
 	// Members maps all nodes, including Node, to their addresses. The other nodes copy the state.
 	Members map[string]string
 	// Others maps the other members of the old cluster to their addresses, if the node continues alone. The node
@@ -87,6 +90,9 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 	number, err := Next(s, cfg.Now, cfg.AboveToken)
 	if err != nil {
 		return Begun{}, err
+	}
+	if cfg.Federation != "" {
+		s.Engine.Attach(cfg.Federation, cfg.Cluster)
 	}
 	from := s.Engine.Epoch()
 	first, err := s.Engine.Renew(number, cfg.KeepLeases)

@@ -83,7 +83,7 @@ restore:
   path: ""
   # The pod whose data volume is left after a majority was lost. Without --accept-loss in flags, the Job only reports what it has.
   survivor: ""
-  # Further flags of `lockstepd backup restore` or `lockstepd recover`.
+  # Further flags of `lockstepd backup restore` or `lockstepd recover`. Outside a federation, both need --old-cluster-stopped.
   flags: []
 
 # How long a pod that should stop keeps running while the quorum needs it. After that time it stops anyway.

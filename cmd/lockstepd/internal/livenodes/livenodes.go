@@ -6,6 +6,7 @@ package livenodes
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,9 +34,9 @@ type Node struct {
 // refuses to answer counts, too: only silence can mean that it is lost. The command names itself in the nodes' logs.
 // Without addresses, it needs no credentials.
 func Find(
-	ctx context.Context, command, cluster string, credentials func() (*certs.Credentials, error), addresses map[string]string,
+	ctx context.Context, command, cluster string, credentials func() (*certs.Credentials, error), lists ...map[string]string,
 ) (map[string]Node, error) {
-	if len(addresses) == 0 {
+	if !slices.ContainsFunc(lists, func(addresses map[string]string) bool { return len(addresses) > 0 }) {
 		return make(map[string]Node), nil
 	}
 	own, err := credentials()
@@ -47,21 +48,28 @@ func Find(
 		return nil, err
 	}
 	defer network.Close()
-	return ask(ctx, network, &lockstepv1.Hello{Cluster: cluster, FromNode: own.Node, Agent: version.Agent(command)}, addresses), nil
+	return ask(ctx, network, &lockstepv1.Hello{Cluster: cluster, FromNode: own.Node, Agent: version.Agent(command)}, lists...), nil
 }
 
-func ask(ctx context.Context, network transport.Network, hello *lockstepv1.Hello, addresses map[string]string) map[string]Node {
+func ask(ctx context.Context, network transport.Network, hello *lockstepv1.Hello, lists ...map[string]string) map[string]Node {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	run := make(map[string]Node)
-	for node, address := range addresses {
+	type target struct{ node, address string }
+	targets := make(map[target]bool)
+	for _, addresses := range lists {
+		for node, address := range addresses {
+			targets[target{node, address}] = true
+		}
+	}
+	for to := range targets {
 		wg.Go(func() {
-			if found, runs := call(ctx, network, hello, node, address); runs {
+			if found, runs := call(ctx, network, hello, to.node, to.address); runs {
 				mu.Lock()
 				defer mu.Unlock()
-				run[node] = found
+				run[to.node] = found
 			}
 		})
 	}

@@ -1,0 +1,75 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"lockstep/cmd/internal/render"
+	"lockstep/internal/localcluster"
+	"lockstep/internal/prose"
+	"lockstep/nodes/disk/offline"
+	"lockstep/nodes/group/recovery"
+	"lockstep/transport/certs/pki"
+	"lockstep/transport/clocks/system"
+)
+
+// rehearse restores a backup as a new single-node cluster in a directory of its own. Its name and
+// CA are new, so the original cluster rejects its node, its data directory and its backups.
+func (f *restoreFlags) rehearse(file string, stdout io.Writer) error {
+	switch entries, err := os.ReadDir(f.rehearsal); {
+	case f.rehearsal == "", len(entries) > 0:
+		return usagef("backup restore: --rehearse needs a new or empty directory, not %q", f.rehearsal)
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	saved, state, err := readBackup(file)
+	if err != nil {
+		return err
+	}
+	random := system.Rand()
+	layout := localcluster.Layout{Root: f.rehearsal, Name: fmt.Sprintf("rehearsal-%08x", random.Uint32())}
+	port := 20_000 + random.IntN(10_000) // not the default ports, which a stopped production node needs again
+	plan, err := layout.Prepare(1, localcluster.Ports{Listen: port, Admin: port})
+	if err != nil {
+		return err
+	}
+	if err := clientConfig(layout.ClientDir(), plan.Cluster, plan.Addresses()); err != nil {
+		return err
+	}
+	node := plan.Members[0]
+	result := restored{
+		Node: node.Node, Directory: layout.Data(node.Node), Backup: saved.Backup, Ranges: savedRanges(state.Engine.Routes()),
+		NodeConfig: layout.Config(node.Node), ClientConfig: filepath.Join(layout.ClientDir(), pki.ClientConfigFile),
+	}
+	state.Engine.Detach(localcluster.Principal)
+	result.Begun, err = offline.Create(result.Directory, state, recovery.Config{
+		Cluster: plan.Cluster, Node: node.Node, Members: map[string]string{node.Node: node.Address},
+		Now: time.Now(), AboveToken: f.above, KeepLeases: *f.keepLeases, Rand: random,
+	}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return offlineDirectoryError(err)
+	}
+	if *f.format != render.Table {
+		return render.Document(stdout, *f.format, result)
+	}
+	text := fmt.Sprintf(`Restored cluster %s, as it was at %s, as the separate cluster %s.
+%sIt listens on %s, and has its own CA, no passwords and no routes to other clusters.
+Never use its locks or fencing tokens with production resources.
+
+Next:
+  1. Start it:       lockstepd serve --config %s
+  2. Read its data:  LOCKSTEP_CONFIG=%s lockstep locks
+  3. Stop it, and delete %s.
+`, saved.Backup.Cluster, saved.Backup.Saved.UTC().Format("2006-01-02 15:04:05 MST"), plan.Cluster, rangesText(result.Ranges), node.Address,
+		prose.ShellArg(result.NodeConfig, "DIR/"+node.Node+"/node.yaml"),
+		prose.ShellArg(result.ClientConfig, "DIR/client/client.yaml"), f.rehearsal)
+	return render.Fprintf(stdout, "%s", render.Lines(text))
+}

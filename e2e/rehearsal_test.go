@@ -1,0 +1,77 @@
+//go:build unix
+
+package e2e
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+func TestRestoreIsRehearsedNextToAFederation(t *testing.T) {
+	t.Parallel()
+	testenv.Slow(t, "starts three clusters")
+	backups, dir := t.TempDir(), t.TempDir()
+	f := harness.StartFederation(t, harness.Options{Nodes: 1, Serve: []string{"--backup-directory", backups}}, "a", "b")
+	saved := func(pattern string) string {
+		var files []string
+		harness.Eventually(t, "the backup "+pattern, func() bool {
+			files, _ = filepath.Glob(filepath.Join(backups, pattern))
+			return len(files) > 0
+		})
+		return files[0]
+	}
+	saved("b-b1-*")
+	f["a"].Must(t, "set", "/far/x", "saved")
+	f["a"].Must(t, "routes", "move", "/far", "--to", "b")
+	file := saved("b-b1.arrival-*")
+
+	var rehearsal struct {
+		Ranges []string `json:"ranges"`
+		Node   string   `json:"node_config"`
+		Client string   `json:"client_config"`
+	}
+	result := harness.MustLockstepd(t, "backup", "restore", file, "--rehearse", dir, "-o", "json")
+	require.NoError(t, json.Unmarshal([]byte(result), &rehearsal))
+	assert.Equal(t, []string{"/far"}, rehearsal.Ranges)
+	harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"serve", "--config", rehearsal.Node}})
+	must := func(args ...string) string {
+		env := []string{"LOCKSTEP_CONFIG=" + rehearsal.Client}
+		p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstep"), Args: args, Env: env})
+		require.Zero(t, p.Wait(t), p.Output())
+		return p.Output()
+	}
+	must("status", "--wait", "1m")
+	assert.Equal(t, "saved", must("get", "/far/x"))
+	for _, path := range []string{"/far/x", "/near/x"} {
+		f["a"].Must(t, "set", path, "production")
+		must("set", path, "rehearsal")
+		assert.Equal(t, "production", f["a"].Must(t, "get", path))
+	}
+	rehearsed := filepath.Join(dir, "rehearsed.backup")
+	must("backup", "save", rehearsed)
+
+	config, err := os.ReadFile(f["b"].Layout().Config("b1"))
+	require.NoError(t, err)
+	other := filepath.Join(dir, "other.yaml")
+	changed := strings.Replace(string(config), "  first-token: 1\n", "federation: other\n", 1)
+	require.NoError(t, os.WriteFile(other, []byte(changed), 0o600))
+	for want, args := range map[string][]string{
+		"new or empty directory":     {file, "--rehearse", f["b"].Data},
+		`is from cluster "a"`:        {saved("a-a1-*"), "--config", other},
+		`is from cluster "rehearsal`: {rehearsed, "--config", other},
+		`is from federation "test"`:  {file, "--config", other},
+	} {
+		code, out := harness.RunLockstepd(t, append([]string{"backup", "restore"}, args...)...)
+		assert.NotZero(t, code, out)
+		assert.Contains(t, out, want)
+	}
+}
