@@ -26,6 +26,7 @@ type Directory struct {
 	// raft-wal leaves it open and locked.
 	meta   metadb.BoltMetaDB
 	stores *stores.Stores
+	files  *trackedFiles
 }
 
 // Open opens or creates the directory, locks it against other processes, and checks that it belongs
@@ -69,16 +70,20 @@ func (d *Directory) fill(cfg Config, logger *slog.Logger, vfs types.VFS) (err er
 	if err := resyncFile(filepath.Join(logs, metadb.FileName)); err != nil {
 		return fmt.Errorf("disk: settle %s: %w", metadb.FileName, err)
 	}
+	d.files = &trackedFiles{Files: osFiles{vfs}, segments: map[string]*trackedFile{}}
 	d.stores, err = stores.Open(stores.Config{
 		LogDir:      logs,
 		SnapshotDir: filepath.Join(cfg.Directory, snapshotDir),
-		Files:       osFiles{vfs},
-		Meta:        &d.meta,
+		Files:       d.files,
+		Meta:        trackedMeta{&d.meta, d.files},
 		SegmentSize: cfg.SegmentSize,
 		Clock:       clockwork.NewRealClock(),
 		Logger:      logger,
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return d.files.trackLayout(cfg.Directory)
 }
 
 func checkSpace(cfg Config) error {
@@ -110,6 +115,25 @@ func (d *Directory) Stores() raftwire.Stores { return d.stores.Stores() }
 
 // Free returns the number of bytes that can still be written to the file system.
 func (d *Directory) Free() (uint64, error) { return Free(d.path) }
+
+// Verify returns ErrDataLost if a restart would not find the files that the stores are using.
+func (d *Directory) Verify() error { return d.files.verifyAll() }
+
+// Probe checks that the directory accepts new files and durable writes. It blocks while the disk
+// is stalled.
+func (d *Directory) Probe() error {
+	for _, name := range []string{logDir, snapshotDir} {
+		if err := CheckWritable(filepath.Join(d.path, name)); err != nil {
+			return err
+		}
+	}
+	f, err := os.OpenFile(filepath.Join(d.path, lockFile), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString("\n")
+	return errors.Join(err, f.Sync(), f.Close())
+}
 
 // Close closes the stores and unlocks the directory. Raft must have been shut down.
 func (d *Directory) Close() error {

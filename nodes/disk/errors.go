@@ -18,6 +18,9 @@ var (
 	// ErrDamaged is returned by Open for a directory, and by snapshot stores for a file, whose
 	// contents are not what was written.
 	ErrDamaged = stores.ErrDamaged
+	// ErrDataLost is returned by Verify and by writes after a file of an open directory was deleted,
+	// moved, replaced or hidden by a mount.
+	ErrDataLost = errors.New("disk: the data directory was changed while in use")
 	// ErrNotEmpty is returned by Create and CheckEmpty for a directory that has contents.
 	ErrNotEmpty = errors.New("disk: directory is not empty")
 	// ErrNoSpace is returned by Open when the file system has less free space than Config.MinFree.

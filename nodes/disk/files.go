@@ -81,3 +81,19 @@ func Free(directory string) (uint64, error) {
 	}
 	return uint64(s.Bavail) * uint64(s.Bsize), nil //nolint:unconvert // signed on some systems
 }
+
+// CheckWritable returns an error if a directory is missing, read-only, or out of space or inodes.
+func CheckWritable(directory string) error {
+	if err := unix.Access(directory, unix.W_OK|unix.X_OK); err != nil {
+		return err
+	}
+	var s unix.Statfs_t
+	if err := unix.Statfs(directory, &s); err != nil {
+		return err
+	}
+	// File systems without a fixed limit report a total of zero.
+	if s.Files > 0 && s.Ffree == 0 || s.Blocks > 0 && s.Bavail == 0 {
+		return unix.ENOSPC
+	}
+	return nil
+}

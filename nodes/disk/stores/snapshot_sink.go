@@ -46,7 +46,7 @@ func (k *snapshotSink) Close() error {
 	k.ended = true
 	k.store.mu.Lock()
 	defer k.store.mu.Unlock()
-	if err := k.store.files.Rename(k.store.dir, k.name, k.meta.ID+snapshotSuffix); err != nil {
+	if err := k.store.files.Rename(k.store.dir, k.name, k.meta.ID+SnapshotSuffix); err != nil {
 		return errors.Join(fmt.Errorf("disk: %w", err), k.store.files.Delete(k.store.dir, k.name))
 	}
 	if err := k.store.files.SyncDir(k.store.dir); err != nil {

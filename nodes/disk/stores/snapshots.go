@@ -25,7 +25,8 @@ var (
 )
 
 const (
-	snapshotSuffix  = ".snapshot"
+	// SnapshotSuffix ends the file name of a complete snapshot.
+	SnapshotSuffix  = ".snapshot"
 	temporarySuffix = ".tmp"
 )
 
@@ -66,7 +67,7 @@ func openSnapshots(files Files, dir string, logger *slog.Logger) (*snapshotStore
 		return nil, err
 	}
 	if len(kept) > 0 {
-		f, err := s.openFile(kept[0].ID + snapshotSuffix)
+		f, err := s.openFile(kept[0].ID + SnapshotSuffix)
 		if err != nil {
 			return nil, err
 		}
@@ -85,7 +86,7 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	}
 	var kept []*raft.SnapshotMeta
 	for _, name := range names {
-		if !strings.HasSuffix(name, snapshotSuffix) {
+		if !strings.HasSuffix(name, SnapshotSuffix) {
 			continue
 		}
 		meta, err := s.readMeta(name)
@@ -95,7 +96,7 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 		if err != nil {
 			return nil, err
 		}
-		if meta.ID+snapshotSuffix != name {
+		if meta.ID+SnapshotSuffix != name {
 			return nil, fmt.Errorf("%w: %s says that it is %s", ErrDamaged, path.Join(s.dir, name), meta.ID)
 		}
 		kept = append(kept, meta)
@@ -120,7 +121,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	if id != path.Base(id) {
 		return nil, nil, fmt.Errorf("disk: invalid snapshot ID %q", id)
 	}
-	f, err := s.openFile(id + snapshotSuffix)
+	f, err := s.openFile(id + SnapshotSuffix)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -172,7 +173,7 @@ func (s *snapshotStore) reap() error {
 		return err
 	}
 	for _, old := range kept[min(KeptSnapshots, len(kept)):] {
-		if err := s.files.Delete(s.dir, old.ID+snapshotSuffix); err != nil {
+		if err := s.files.Delete(s.dir, old.ID+SnapshotSuffix); err != nil {
 			return fmt.Errorf("disk: %w", err)
 		}
 		s.logger.Debug("removed an old snapshot", "id", old.ID)

@@ -1,0 +1,66 @@
+//go:build unix
+
+package disk
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestChangedFilesFailWrites(t *testing.T) {
+	// Each change gets a path, and the same path in an older copy of the directory.
+	remove := func(path, _ string) error { return os.RemoveAll(path) }
+	replace := func(path, old string) error { return errors.Join(os.Rename(path, old+".moved"), os.Rename(old, path)) }
+	truncate := func(path, _ string) error { return os.Truncate(path, 0) }
+	overwrite := func(path, old string) error {
+		data, err := os.ReadFile(old)
+		return errors.Join(err, os.WriteFile(path, data, 0o600))
+	}
+	for name, c := range map[string]struct {
+		pattern string
+		change  func(path, old string) error
+	}{
+		"directory deleted":   {".", remove},
+		"directory replaced":  {".", replace},
+		"identity deleted":    {identityFile, remove},
+		"lock replaced":       {lockFile, replace},
+		"votes deleted":       {"log/*.db", remove},
+		"segment deleted":     {"log/*.wal", remove},
+		"segment replaced":    {"log/*.wal", replace},
+		"segment overwritten": {"log/*.wal", overwrite},
+		"snapshot deleted":    {"snapshots/*", remove},
+		"snapshot truncated":  {"snapshots/*", truncate},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg, old := testConfig(t), t.TempDir()
+			d := mustOpen(t, cfg)
+			require.NoError(t, d.Stores().Log.StoreLog(entry(1)))
+			snapshotOf(t, d, 1, "state")
+			require.NoError(t, os.CopyFS(old, os.DirFS(cfg.Directory)))
+			require.NoError(t, d.Stores().Log.StoreLog(entry(2)))
+			require.NoError(t, errors.Join(d.Probe(), d.Verify()))
+
+			names, err := fs.Glob(os.DirFS(old), c.pattern)
+			require.NoError(t, err)
+			require.NoError(t, c.change(filepath.Join(cfg.Directory, names[0]), filepath.Join(old, names[0])))
+			assert.ErrorIs(t, d.Verify(), ErrDataLost)
+			assert.ErrorIs(t, d.Stores().Stable.SetUint64([]byte("term"), 2), ErrDataLost)
+			assert.ErrorIs(t, d.Stores().Log.StoreLog(entry(3)), ErrDataLost)
+		})
+	}
+}
+
+func TestOlderSnapshotMayBeDeleted(t *testing.T) {
+	cfg := testConfig(t)
+	d := mustOpen(t, cfg)
+	older := snapshotOf(t, d, 1, "state")
+	snapshotOf(t, d, 2, "state")
+	require.NoError(t, os.Remove(filepath.Join(cfg.Directory, snapshotDir, older+".snapshot")))
+	assert.NoError(t, d.Verify())
+}
