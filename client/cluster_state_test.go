@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/health"
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/nodes/nodestest"
@@ -39,7 +40,7 @@ func TestOneNodeReportsTheClusterWithinHalfASecond(t *testing.T) {
 		}
 		state := ask()
 		assert.Equal(t, leader, state.Leader)
-		assert.Empty(t, state.Findings)
+		assert.Empty(t, state.Problems)
 		for _, n := range state.Nodes {
 			assert.Equal(t, n.Node, n.Status.Node)
 			assert.True(t, n.Status.Quorum)
@@ -48,15 +49,15 @@ func TestOneNodeReportsTheClusterWithinHalfASecond(t *testing.T) {
 		c.Isolate(followers[0])
 		state = ask()
 		assert.Equal(t, leader, state.Leader)
-		require.Len(t, state.Findings, 1)
-		assert.Contains(t, state.Findings[0].What, followers[0]+" does not answer")
-		assert.False(t, state.Findings[0].Critical)
+		require.Len(t, state.Problems, 1)
+		assert.True(t, state.Problems.Failures(followers[0]).Has(health.Unreachable))
+		assert.Equal(t, health.Degraded, state.Health)
 
 		c.Crash(followers[1])
 		state = ask()
 		assert.Empty(t, state.Leader)
-		require.Len(t, state.Findings, 3)
-		assert.Contains(t, state.Findings[0].What, "No quorum: 1 of 3")
-		assert.True(t, state.Findings[0].Critical)
+		require.Len(t, state.Problems, 3)
+		assert.Contains(t, state.Summary, "no quorum: 1 of 3")
+		assert.Equal(t, health.Down, state.Health)
 	})
 }

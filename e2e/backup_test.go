@@ -139,7 +139,7 @@ func TestNodesWriteBackups(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{Serve: []string{"--backup-directory", dir, "--backup-every", "1s", "--backup-keep", "2"}})
 	code, out := c.Run(t, "status")
 	require.Zero(t, code, out)
-	assert.Contains(t, out, "n1 CANNOT WRITE BACKUPS to "+dir)
+	assert.Contains(t, out, "n1 cannot write backups to "+dir)
 	require.NoError(t, os.Mkdir(dir, 0o700))
 	written := func() []string {
 		files, err := filepath.Glob(filepath.Join(dir, "dev-n?-*.backup"))
@@ -162,7 +162,7 @@ func TestNodesWriteBackups(t *testing.T) {
 	})
 	code, out = c.Run(t, "status")
 	require.Zero(t, code, out)
-	assert.Contains(t, out, "n1 writes backups to "+dir)
+	assert.Contains(t, out, "Last backup of n1 in "+dir)
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.Nodes[0].Admin+"/metrics", nil)
 	require.NoError(t, err)
 	response, err := http.DefaultClient.Do(request)

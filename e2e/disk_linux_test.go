@@ -69,8 +69,25 @@ func TestStatusWarnsOfAFullDisk(t *testing.T) {
 		},
 	})
 	fill(t, small)
-	_, out := c.Run(t, "status")
-	assert.Contains(t, out, "the disk of n1 is full")
+	harness.Eventually(t, "the status to report the disk", func() bool {
+		code, out := c.Run(t, "status")
+		return code == 69 && contains(out, "Error: the disk of n1 is full")
+	})
+}
+
+func TestIdleNodeHaltsWithoutItsDataDirectory(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	n, data := c.Nodes[0], c.Layout().Data("n1")
+	require.NoError(t, os.Rename(data, data+".moved"))
+	assert.Equal(t, 74, n.Process.Wait(t), n.Process.Output())
+	code, out := c.Run(t, "status", "--timeout", "1s")
+	assert.Equal(t, 69, code)
+	assert.Contains(t, out, "DOWN: no node is responding")
+
+	require.NoError(t, os.Rename(data+".moved", data))
+	n.Start(t)
+	c.WaitServing(t, n)
 }
 
 // fill uses up all free space of a disk.

@@ -231,7 +231,7 @@ func TestNodesDown(t *testing.T) {
 	code, out := c.Run(t, "status")
 	require.Equal(t, 0, code, out)
 	require.Contains(t, out, "no answer")
-	require.Contains(t, out, "a quorum answers")
+	require.Contains(t, out, "DEGRADED: 2 of 3 nodes are up")
 
 	_, err = session.Lock("/e2e/occupied").Acquire(ctx)
 	require.NoError(t, err)
@@ -257,7 +257,7 @@ func TestNodesDown(t *testing.T) {
 	})
 	harness.Eventually(t, "status to say that there is no quorum", func() bool {
 		code, out := c.Run(t, "status", "--timeout", "3s")
-		return code == 69 && contains(out, "No quorum: 1 of 3 voters answer")
+		return code == 69 && contains(out, "DOWN: no quorum: 1 of 3 voters are up")
 	})
 	code, out = c.Run(t, "lock", "/e2e/other", "--timeout", "2s", "--", "true")
 	require.Equal(t, 69, code, out)

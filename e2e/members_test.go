@@ -58,7 +58,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	assert.Empty(t, status.ClusterID)
 	code, out = c.Run(t, "status", "--wait", "1ms")
 	assert.Equal(t, 69, code, out)
-	assert.Contains(t, out, "not all members have joined and are up to date after 1ms: "+wiped.Name)
+	assert.Contains(t, out, "not all members are healthy and up to date after 1ms: "+wiped.Name)
 	code, out = c.Run(t, "members", "replace", wiped.Name)
 	require.Zero(t, code, out)
 	assert.Contains(t, out, wiped.Name+" is back with its new disk.")
@@ -204,7 +204,7 @@ func TestInterruptedAddingStands(t *testing.T) {
 	status.Line(t, "time=") // it is connected
 	status.Signal(t, 2)
 	assert.Equal(t, 130, status.Wait(t))
-	assert.NotContains(t, status.Output(), "No node answers")
+	assert.NotContains(t, status.Output(), "no node is responding")
 	second.Start(t)
 	harness.Eventually(t, "the vote of n2", func() bool { return members(t, c)[second.Name].Voter })
 }

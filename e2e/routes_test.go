@@ -144,7 +144,7 @@ func listingsCoverAllClusters(t *testing.T, a, _ *harness.Cluster) {
 	exitsWith(t, a, 0, "sessions /far --stale 1m", `on /far/held`)
 	exitsWith(t, a, 0, "waiters", `/far/held .*next`)
 	exitsWith(t, a, 0, "waiters --tree -o yaml", `path: /far/held`)
-	exitsWith(t, a, 0, "status", "a1 leads", "b1 leads", "each range has an owner")
+	exitsWith(t, a, 0, "status", "OK: federation", "leader: a1", "leader: b1")
 	type lock struct{ Path, Cluster string }
 	var listed struct {
 		Locks []lock
@@ -223,7 +223,7 @@ func wipedClusterNeedsCare(t *testing.T, a, b *harness.Cluster) {
 	b.Nodes[0].Kill(t)
 	b.Wipe(t, b.Nodes[0])
 	b.Nodes[0].Start(t)
-	exitsWith(t, b, 0, "status --wait 1m", "SERVES NO PATH")
+	exitsWith(t, b, 0, "status --wait 1m", "DOWN: cluster b is inactive")
 	exitsWith(t, b, 75, "routes init "+harness.FederationName, "routes activate")
 	exitsWith(t, b, 69, "runs --timeout 1s", "inactive")
 	exitsWith(t, a, 69, "status", "No cluster serves /far")

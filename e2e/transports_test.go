@@ -63,7 +63,7 @@ func TestStatusThroughATunnel(t *testing.T) {
 	require.Contains(t, out, follower.Name+" answers at the endpoint")
 	require.Contains(t, out, " answers through "+follower.Name)
 	require.NotContains(t, out, "no answer")
-	require.Contains(t, out, "leads and a quorum answers")
+	require.Contains(t, out, "OK: 3 of 3 nodes are up")
 	require.Contains(t, ends(t, c, 0, "report", t.TempDir(), "--transport", "tcp", "--endpoints", follower.Listen), "Saved")
 }
 

@@ -20,7 +20,7 @@ import (
 // The error is the cause of ctx or a *serve.ProblemError: CODE_NOT_PERMITTED for a rejection, and CODE_NO_LEADER or CODE_STOPPING
 // if the node cannot know. It never contains the password or a wrong user.
 func (n *Node) Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error) {
-	if n.Healthy() != nil {
+	if !n.isRunning() {
 		stopping := &lockstepv1.Problem{Code: lockstepv1.Code_CODE_STOPPING, Detail: "this node is not running: use another one"}
 		return transport.Peer{}, &serve.ProblemError{Problem: stopping}
 	}
@@ -30,8 +30,8 @@ func (n *Node) Authenticate(ctx context.Context, user, password, address string)
 // Admit returns the caller with which serve.Handle answers the requests of a client of another protocol. It returns ErrStopping
 // if the node is not running, and otherwise what serve.Server.Admit does.
 func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
-	if err := n.Healthy(); err != nil {
-		return nil, err
+	if !n.isRunning() {
+		return nil, ErrStopping
 	}
 	return n.server.Admit(peer)
 }

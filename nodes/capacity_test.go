@@ -27,9 +27,9 @@ func TestOnlyOperatorsSeeWhoIsNearALimit(t *testing.T) {
 
 		getCluster := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}
 		getStatus := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}
-		findings := ops.ops.Must(getCluster).GetCluster().GetFindings()
-		require.Len(t, findings, 1)
-		assert.Equal(t, "The lock_quota limit is 80% used (locks of one principal: 4 of 5, largest: principal tenant).", findings[0].GetWhat())
+		problems := ops.ops.Must(getCluster).GetCluster().GetProblems()
+		require.Len(t, problems, 1)
+		assert.Equal(t, "the lock_quota limit is 80% used (locks of one principal: 4 of 5, largest: principal tenant)", problems[0].GetMessage())
 		for _, request := range []*lockstepv1.ClientFrame{getCluster, getStatus} {
 			assert.NotContains(t, tenant.ops.Must(request).String(), "lock_quota")
 			assert.Contains(t, reader.ops.Must(request).String(), "lock_quota")

@@ -10,8 +10,6 @@ var (
 	// ErrAborted, as the cause that ends Run's context, stops the node as if it had been killed: it
 	// neither transfers leadership nor waits for anything.
 	ErrAborted = errors.New("nodes: aborted")
-	// ErrNoLeader is returned by Ready while no leader is known.
-	ErrNoLeader = errors.New("nodes: no leader is known")
 	// ErrStopping is returned by Ready and Healthy when the node is not running yet, is stopping or
 	// has stopped.
 	ErrStopping = errors.New("nodes: not running")
@@ -37,8 +35,8 @@ var (
 	ErrChanging = errors.New("nodes: the members change one at a time")
 	// ErrDuplicateNode means that two processes run as the same node.
 	ErrDuplicateNode = errors.New("nodes: this node is running twice")
-	// ErrUnresponsive means that the target of a leadership transfer does not answer.
-	ErrUnresponsive = errors.New("nodes: this node does not answer")
+	// ErrUnresponsive means that the target of a leadership transfer is unreachable or unhealthy.
+	ErrUnresponsive = errors.New("nodes: the node is unreachable or unhealthy")
 	// ErrTransferFailed means that the leadership could not be transferred.
 	ErrTransferFailed = errors.New("nodes: the leadership transfer failed")
 )

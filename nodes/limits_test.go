@@ -1,7 +1,6 @@
 package nodes_test
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes"
@@ -159,7 +159,7 @@ func TestHealthFollowsTheNodesLife(t *testing.T) {
 			c.Restart(alone)
 		}
 		c.Await("a node that knows no leader", func() bool {
-			return errors.Is(c.Node(alone).Ready(), nodes.ErrNoLeader) && c.Node(alone).Healthy() == nil
+			return c.Node(alone).Problems().Has(health.NoLeader) && c.Node(alone).Ready() != nil && c.Node(alone).Healthy() == nil
 		})
 	})
 }

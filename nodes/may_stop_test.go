@@ -1,10 +1,14 @@
 package nodes_test
 
 import (
+	"errors"
+	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/health"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/nodes/nodestest"
@@ -34,4 +38,31 @@ func TestOnlyVoterMayNeverStop(t *testing.T) {
 	inCluster(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
 		require.ErrorIs(t, c.Node(c.Leader()).MayStop(), nodes.ErrFewVoters)
 	})
+}
+
+func TestSeverityDecidesWhichChecksFail(t *testing.T) {
+	for _, code := range []health.Code{health.DiskLow, health.ClusterInactive, health.DiskUnwritable, health.ListenerFailed} {
+		t.Run(string(code), func(t *testing.T) {
+			var affected atomic.Value
+			cfg := nodestest.Config{HostProblems: func(name string) (all health.Problems) {
+				if affected.Load() == name {
+					all.Add(code, name, "injected", "")
+				}
+				return all
+			}}
+			inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+				leader, victim, other := c.Node(c.Leader()), c.Followers()[0], c.Followers()[1]
+				c.Await("a healthy cluster", func() bool { return leader.MayStop() == nil })
+				affected.Store(victim)
+				fatal := code.Severity() == health.Fatal
+				failing := fatal || code.Severity() == health.Error
+				assert.Equal(t, fatal, c.Node(victim).Healthy() != nil, "liveness")
+				assert.Equal(t, failing, c.Node(victim).Ready() != nil, "readiness")
+				assert.NoError(t, c.Node(victim).MayStop())
+				assert.Equal(t, failing, errors.Is(leader.MayStop(), nodes.ErrNoQuorum), "stopping another node")
+				assert.Equal(t, failing, errors.Is(leader.Remove(t.Context(), other), nodes.ErrNoQuorum), "removing another node")
+				assert.Equal(t, failing, errors.Is(leader.HandOver(t.Context(), "", victim), nodes.ErrUnresponsive), "transfer")
+			})
+		})
+	}
 }

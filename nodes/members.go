@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/group/raftwire"
 )
@@ -200,8 +202,8 @@ func (n *Node) HandOver(ctx context.Context, from, to string) error {
 				return err
 			case !m.Voter:
 				return fmt.Errorf("%w: %s, so it cannot lead; run `lockstep members promote %s` first", ErrNoVote, to, to)
-			case !n.responds(to):
-				return fmt.Errorf("%w: %s; start it, or choose another node", ErrUnresponsive, to)
+			case !n.dependable(to)[to]:
+				return fmt.Errorf("%w: %s; see `lockstep status`, or choose another node", ErrUnresponsive, to)
 			}
 		}
 		return n.handOver(ctx, r, to)
@@ -285,6 +287,18 @@ func (n *Node) responds(node string) bool { return n.responsive(node)[node] }
 // responsive asks nodes whether they run, all at the same time. An open connection is not a proof, because
 // it may outlive the process at its other end by some seconds.
 func (n *Node) responsive(nodes ...string) map[string]bool {
+	return n.poll(nodes, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Confirm{Confirm: &lockstepv1.ConfirmRequest{}}})
+}
+
+// dependable is like responsive, but leaves out nodes that cannot serve or persist.
+func (n *Node) dependable(nodes ...string) map[string]bool {
+	ok := n.poll(nodes, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}}})
+	ok[n.cfg.Node] = !n.failing()
+	return ok
+}
+
+// poll returns the nodes that respond to a request in time, and report no failure.
+func (n *Node) poll(nodes []string, request *lockstepv1.PeerRequest) map[string]bool {
 	type response struct {
 		node string
 		runs bool
@@ -298,8 +312,9 @@ func (n *Node) responsive(nodes ...string) map[string]bool {
 			continue
 		}
 		asked++
-		n.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Confirm{Confirm: &lockstepv1.ConfirmRequest{}}},
-			func(reply *lockstepv1.PeerReply) { responses <- response{node, reply != nil} })
+		n.asker.Ask(node, proto.CloneOf(request), func(reply *lockstepv1.PeerReply) {
+			responses <- response{node, reply != nil && !reply.GetAbilities().GetFailing()}
+		})
 	}
 	if asked == 0 {
 		return runs

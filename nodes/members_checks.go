@@ -82,7 +82,7 @@ func (n *Node) checkRemovable(r *raftwire.Raft, m raftwire.Server) error {
 	case left == 0:
 		return fmt.Errorf("%w: %s is its last voter; add another node first", ErrNoQuorum, m.Node)
 	case run <= left/2:
-		return fmt.Errorf("%w: without %s, only %d of its %d voters would answer; start %s first, or add a node",
+		return fmt.Errorf("%w: without %s, only %d of its %d voters would work; start or repair %s first, or add a node",
 			ErrNoQuorum, m.Node, run, left, strings.Join(silent, " and "))
 	case n.responds(m.Node):
 		return checkNoChangePending(r, m.Node)
@@ -122,14 +122,14 @@ func (n *Node) checkMove(ctx context.Context, r *raftwire.Raft, m raftwire.Serve
 		ErrNoQuorum, m.Node, address, strings.Join(lost, " or "))
 }
 
-// without returns how many voters there are besides node, and which of them do not answer.
+// without returns how many voters there are besides node, and which of them are unreachable or failing.
 func (n *Node) without(r *raftwire.Raft, node string) (left int, silent []string) {
 	others := namesOf(r.Voters(), node)
-	runs := n.responsive(others...)
+	runs := n.dependable(others...)
 	return len(others), slices.DeleteFunc(others, func(other string) bool { return runs[other] })
 }
 
-// hasQuorumWithout reports whether a majority of the voters besides node answers.
+// hasQuorumWithout reports whether a majority of the voters besides node is dependable.
 func (n *Node) hasQuorumWithout(r *raftwire.Raft, node string) bool {
 	left, silent := n.without(r, node)
 	return left-len(silent) > left/2
@@ -150,13 +150,13 @@ func (n *Node) handOver(ctx context.Context, r *raftwire.Raft, to string) error 
 	if to == "" {
 		var most uint64
 		for _, m := range r.Voters() {
-			if stored := n.identity.Load().Stored(m.Node, m.Disk) + 1; m.Node != n.cfg.Node && stored > most && n.responds(m.Node) {
+			if stored := n.identity.Load().Stored(m.Node, m.Disk) + 1; m.Node != n.cfg.Node && stored > most && n.dependable(m.Node)[m.Node] {
 				to, most = m.Node, stored
 			}
 		}
 	}
 	if to == "" {
-		return fmt.Errorf("%w: no other voter; start one, or add a node", ErrUnresponsive)
+		return fmt.Errorf("%w: no other voter; start or repair one, or add a node", ErrUnresponsive)
 	}
 	err := r.Transfer(ctx, to)
 	if err != nil && !errors.Is(err, raftwire.ErrNotLeader) &&

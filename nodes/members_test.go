@@ -162,7 +162,7 @@ func TestRemovalLeavesAQuorum(t *testing.T) {
 		c.Crash(followers[0])
 		err := c.Node(leader).Remove(t.Context(), followers[1])
 		require.ErrorIs(t, err, nodes.ErrNoQuorum)
-		assert.ErrorContains(t, err, "only 1 of its 2 voters would answer; start "+followers[0]+" first")
+		assert.ErrorContains(t, err, "only 1 of its 2 voters would work; start or repair "+followers[0]+" first")
 		require.NoError(t, c.Node(leader).Remove(t.Context(), followers[0]))
 		require.NoError(t, c.Node(leader).Remove(t.Context(), followers[0]), "it may be repeated")
 

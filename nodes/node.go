@@ -3,7 +3,6 @@ package nodes
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -12,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"lockstep/api/capacity"
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/audit"
@@ -30,7 +30,7 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// Deps holds the dependencies of a Node. All fields except Tracing, Applied, Certificates, DiskFree, Observer, Audit and Bug are required.
+// Deps holds the dependencies of a Node. A field is required unless its comment allows nil.
 type Deps struct {
 	Network transport.Network
 	// Stores are open and used only by this node. The node does not close them.
@@ -48,6 +48,9 @@ type Deps struct {
 	Certificates func() *lockstepv1.Certificates
 	// DiskFree, if not nil, returns the free space on the node's disk, in bytes. The node only reports it.
 	DiskFree func() (uint64, error)
+	// HostProblems, if not nil, returns the problems of disks and other resources that the caller
+	// manages. It must not block.
+	HostProblems func() health.Problems
 	// Observer, if not nil, receives what this node does, for metrics.
 	Observer Observer
 	// Audit, if not nil, is the node's audit log. The node does not close it.
@@ -87,6 +90,8 @@ type Node struct {
 	changing chan struct{}
 	// running is set while the node serves streams.
 	running atomic.Bool
+	// listenerClosed is set once the node no longer accepts connections.
+	listenerClosed atomic.Bool
 	// maxClusterVersion is the highest cluster version that this node claims to support.
 	maxClusterVersion atomic.Uint32
 
@@ -165,7 +170,7 @@ func (n *Node) build() error {
 		Clocks: deps.Clocks, Logger: deps.Logger, AddCounts: deps.Observer != nil,
 		RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,
 		DiskFree: deps.DiskFree, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrain: n.splitBrain,
-		Meter: n.Meter(), Report: deps.Report, Tracer: tracer,
+		Meter: n.Meter(), Report: deps.Report, Tracer: tracer, Problems: n.Problems,
 	})
 	if deps.Audit != nil {
 		n.replica.Subscribe(deps.Audit)
@@ -182,73 +187,12 @@ func (n *Node) build() error {
 	return nil
 }
 
-// Healthy returns nil if the node runs and takes part in Raft.
-func (n *Node) Healthy() error {
-	raft := n.raft.Load()
-	if raft == nil || !n.running.Load() || raft.Status().State == raftwire.Stopped {
-		return ErrStopping
-	}
-	return nil
-}
-
-// Ready returns nil if the node can serve clients: it serves as leader, or knows a leader to relay to. After a start, it has
-// caught up, too: a rolling restart may then continue with the next node.
-func (n *Node) Ready() error {
-	if err := n.Healthy(); err != nil {
-		return err
-	}
-	leader, _ := n.raft.Load().Leader()
-	waits, left := n.identity.Load().NotReadyReason(), n.identity.Load().LeftOut()
-	switch {
-	case left != "":
-		return errors.New("nodes: " + left)
-	case waits != "":
-		return fmt.Errorf("%w: %s", ErrNoLeader, waits)
-	case leader == "":
-		return ErrNoLeader
-	case leader == n.cfg.Node && n.tracker.Current() == nil:
-		return fmt.Errorf("%w: %s was elected and is becoming leader", ErrNoLeader, n.cfg.Node)
-	case !n.server.CaughtUp():
-		return fmt.Errorf("nodes: %s has restarted and is catching up", n.cfg.Node)
-	default:
-		return nil
-	}
-}
-
-// MayStop returns nil if this node has no vote, or if a majority of the voters is up to date without it. Otherwise it returns
-// ErrNoQuorum. It takes about a second, and reserves nothing: two nodes that ask together may both get nil.
-func (n *Node) MayStop() error {
-	if err := n.Healthy(); err != nil {
-		return err
-	}
-	voters, others := 0, 0
-	for _, m := range n.server.ClusterStatus().GetNodes() {
-		self, votes := m.GetMember().GetNode() == n.cfg.Node, m.GetMember().GetVoter()
-		if self && (!votes || m.GetStatus().GetClusterId() == "") { // an empty disk has no vote
-			return nil
-		}
-		if votes {
-			voters++
-		}
-		if votes && !self && m.GetStatus().GetQuorum() && m.GetProblem() == "" {
-			others++
-		}
-	}
-	if voters == 1 || voters == 2 {
-		return fmt.Errorf("%w without this node: %w", ErrNoQuorum, ErrFewVoters)
-	}
-	if others <= voters/2 {
-		return fmt.Errorf("%w: without this node, only %d of its %d voters would work; to see the others, run `lockstep status`",
-			ErrNoQuorum, others, voters)
-	}
-	return nil
-}
-
 // Status returns what the node knows about itself and the cluster.
 func (n *Node) Status() *lockstepv1.Status {
 	if n.raft.Load() == nil {
 		return &lockstepv1.Status{
 			Node: n.cfg.Node, Version: n.cfg.Version, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Role: raftwire.Stopped.String(),
+			Problems: n.Problems().Proto(),
 		}
 	}
 	status := n.server.Status()

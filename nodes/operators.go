@@ -49,6 +49,7 @@ func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.Abiliti
 func (a responder) Abilities() *lockstepv1.AbilitiesReply {
 	return &lockstepv1.AbilitiesReply{
 		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrain.Digests(),
+		Failing: a.node.failing(),
 	}
 }
 

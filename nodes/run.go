@@ -54,7 +54,10 @@ func (n *Node) Run(ctx context.Context) error {
 	n.raft.Store(raft) // from here on, Status uses the server
 
 	group, serving := errgroup.WithContext(n.lifetime)
-	group.Go(func() error { return n.peers.Serve(serving, listener) })
+	group.Go(func() error {
+		defer n.listenerClosed.Store(true)
+		return n.peers.Serve(serving, listener)
+	})
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { n.tracker.Run(serving, n.electable(raft)) })

@@ -74,7 +74,7 @@ func (n *Node) Stats() Stats {
 
 // Lag asks the leader how far this node is behind. It returns within two seconds. A node that does not run has no lag.
 func (n *Node) Lag() serve.Lag {
-	if n.Healthy() != nil {
+	if !n.isRunning() {
 		return serve.Lag{}
 	}
 	return n.server.Lag()

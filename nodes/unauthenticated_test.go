@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/peers"
@@ -168,7 +168,7 @@ func TestRemovedNodeIsNoNodeAnyMore(t *testing.T) {
 		says := removed + " is not a member of cluster"
 		sleep(c, 2*time.Second)
 		require.ErrorContains(t, c.Node(removed).Ready(), says)
-		require.NotErrorIs(t, c.Node(removed).Ready(), nodes.ErrNoLeader, "the others may have one")
+		require.False(t, c.Node(removed).Problems().Has(health.NoLeader), "the others may have one")
 		<-relayed.Done() // its watches would wait forever
 		_, watch := nodestest.OpenStream(t, c.Connect(g.network, removed), transport.PurposeWatch)
 		err := transport.ReadMessage(watch, new(lockstepv1.Welcome))

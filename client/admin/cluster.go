@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
 )
@@ -15,8 +16,10 @@ type Cluster struct {
 	// Leader is the node that serves with a quorum, or empty.
 	Leader string        `json:"leader,omitempty"`
 	Nodes  []ClusterNode `json:"nodes"`
-	// Findings lists what needs an operator, the critical findings first.
-	Findings []Finding `json:"findings,omitempty"`
+	// Health and Summary sum up Problems, which has the most severe ones first.
+	Health   health.State    `json:"health"`
+	Summary  string          `json:"summary"`
+	Problems health.Problems `json:"problems,omitempty"`
 }
 
 // ClusterNode is a member with its status.
@@ -24,7 +27,7 @@ type ClusterNode struct {
 	client.Member
 	// Status is nil if the node does not answer.
 	Status *Status `json:"status,omitempty"`
-	// Problem says why the node does not answer or does not take part. It is empty otherwise.
+	// Problem says why the node is unreachable. It is empty otherwise.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -47,16 +50,16 @@ func (a *Client) Cluster(ctx context.Context) (Cluster, error) {
 	if err != nil {
 		return Cluster{}, err
 	}
-	c := Cluster{Name: m.GetName(), Node: m.GetNode(), Leader: m.GetLeader()}
+	c := Cluster{
+		Name: m.GetName(), Node: m.GetNode(), Leader: m.GetLeader(),
+		Health: health.State(m.GetHealth()), Summary: m.GetSummary(), Problems: health.FromProto(m.GetProblems()),
+	}
 	for _, n := range m.GetNodes() {
 		node := ClusterNode{Member: member(n.GetMember()), Problem: n.GetProblem()}
 		if n.GetStatus() != nil {
 			node.Status = new(status(n.GetStatus()))
 		}
 		c.Nodes = append(c.Nodes, node)
-	}
-	for _, found := range m.GetFindings() {
-		c.Findings = append(c.Findings, finding(found))
 	}
 	return c, nil
 }

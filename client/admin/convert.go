@@ -3,6 +3,7 @@ package admin
 import (
 	"time"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
 	"lockstep/internal/logpos"
@@ -15,8 +16,7 @@ import (
 //lockstep:copy leftoverInfo(*lockstepv1.Leftover) Leftover
 //lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Cluster=- Until=timeOfDay(UntilNs) Since=timeOfDay(SinceNs)
 //lockstep:copy memberInfo(*lockstepv1.MemberInfo) MemberInfo Leader=Leading
-//lockstep:copy status(*lockstepv1.Status) Status LogClock=timeOfDay(LogClockNs) DiskFree=- LagTime=LagNs
-//lockstep:copy finding(*lockstepv1.Cluster_Finding) Finding
+//lockstep:copy status(*lockstepv1.Status) Status LogClock=timeOfDay(LogClockNs) DiskFree=- Problems=- LagTime=LagNs
 //lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=wallTime(IssuedS) ValidUntil=wallTime(NotAfterS)
 //lockstep:copy ca(*lockstepv1.CA) CA ValidUntil=wallTime(NotAfterS)
 //lockstep:copy backups(*lockstepv1.ScheduledBackups) *ScheduledBackups Last=- File=LastFile Bytes=LastBytes
@@ -69,6 +69,7 @@ func unixTime(t time.Time) int64 {
 
 // finishStatus keeps a full disk apart from an unknown one. The getter returns 0 for both.
 func finishStatus(out *Status, in *lockstepv1.Status) {
+	out.Problems = health.FromProto(in.GetProblems())
 	if in != nil {
 		out.DiskFree = in.DiskFree
 	}

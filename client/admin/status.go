@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lockstep/api/health"
 	"lockstep/client"
 )
 
@@ -84,6 +85,8 @@ type Status struct {
 	SplitBrain []SplitBrain `json:"split_brain,omitempty"`
 	// Capacity has the usage of each limit that applies. It is empty if CountsHidden is set.
 	Capacity []Capacity `json:"capacity,omitempty"`
+	// Problems lists the problems that the node detects.
+	Problems health.Problems `json:"problems,omitempty"`
 }
 
 // Capacity is the usage of one limit. See "Capacity" in docs/reference.md.

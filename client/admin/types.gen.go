@@ -165,14 +165,6 @@ func status(in *lockstepv1.Status) (out Status) {
 	return out
 }
 
-// finding translates *lockstepv1.Cluster_Finding to Finding.
-func finding(in *lockstepv1.Cluster_Finding) (out Finding) {
-	out.Critical = in.GetCritical()
-	out.What = in.GetWhat()
-	out.Remedy = in.GetRemedy()
-	return out
-}
-
 // certificates translates *lockstepv1.Certificates to *Certificates.
 func certificates(in *lockstepv1.Certificates) (out *Certificates) {
 	if in == nil {

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"syscall"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/cmd/internal/backupfiles"
 	"lockstep/cmd/internal/nodeconfig"
@@ -112,6 +113,11 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	}
 	measured, stores := metrics.New(s.Alerts.Ignore...), directory.Stores()
 	stores.Log = measured.Log(stores.Log)
+	haltNode := func(reason error) {
+		halt(stderr, s.Node, reason, haltCode(reason, free(directory), s.Disk.SegmentSize))
+	}
+	host := &hostMonitor{node: s.Node}
+	host.start(following, s, directory, files != nil, haltNode)
 	var reporter *report.Reporter
 	node, err := nodes.New(cfg, nodes.Deps{
 		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, Tracing: tracing,
@@ -119,9 +125,8 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
 		DiskFree:     directory.Free,
 		Report:       func(w io.Writer) error { return reporter.Write(w) },
-		Halt: func(reason error) {
-			halt(stderr, s.Node, reason, haltCode(reason, free(directory), s.Disk.SegmentSize))
-		},
+		HostProblems: host.problems,
+		Halt:         haltNode,
 	})
 	if err != nil {
 		return &codedError{exitcode.Config, err}
@@ -140,7 +145,10 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		adminConfig.Access.Revoked = node.Revoked
 		adminConfig.Track = gate.TrackTLS
 		server := adminserver.New(adminConfig, adminHandler(s, watched), logger)
-		go server.Serve(ports.admin)
+		go func() {
+			server.Serve(ports.admin)
+			host.report(health.AdminListenerFailed, s.Node+" no longer serves probes and metrics", "restart it")
+		}()
 		defer server.Close()
 	}
 	go notify(ctx, node, notifyInterval, logger)
@@ -151,7 +159,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	}
 	if ports.redis != nil {
 		port := redisPort{Redis: s.Redis, address: s.RedisAddress(), listener: ports.redis, gate: gate, limits: transports.TCP, full: with.Full}
-		return port.run(ctx, node, logger)
+		return port.run(ctx, node, host, logger)
 	}
 	return node.Run(ctx)
 }
@@ -353,6 +361,8 @@ func free(d *disk.Directory) nodeconfig.Bytes {
 func haltCode(reason error, free, segment nodeconfig.Bytes) exitcode.Code {
 	_, store := errors.AsType[*raftwire.StoreError](reason)
 	switch code := codeOf(reason); {
+	case errors.Is(reason, disk.ErrDataLost):
+		return exitcode.Disk
 	case code == exitcode.DiskFull, free < segment:
 		return exitcode.DiskFull
 	case code == exitcode.Disk, store:
@@ -367,7 +377,8 @@ func advice(code exitcode.Code) string {
 	case exitcode.DiskFull:
 		return "free some disk space, then start the node again; no acknowledged data is lost"
 	case exitcode.Disk:
-		return "check the disk before you start the node again (docs/repair.md); the other nodes have all acknowledged data"
+		return "check the disk and put back any moved files before you start the node again; " +
+			"if data is lost, `lockstep status` shows how to continue (docs/repair.md)"
 	default:
 		return "start the node again; no acknowledged data is lost"
 	}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"sync"
 
+	"lockstep/api/health"
 	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/gateway/redis"
 	"lockstep/nodes"
@@ -30,17 +31,22 @@ type redisPort struct {
 }
 
 // run runs the node, and serves the port meanwhile. When ctx ends, the commands that have begun get their responses before the node stops.
-func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logger) error {
+func (p redisPort) run(ctx context.Context, node *nodes.Node, host *hostMonitor, logger *slog.Logger) error {
 	clocks := system.Clocks()
 	cfg := redis.Config{Anonymous: p.Anonymous, Databases: int(p.Databases), Address: p.address, Sentinels: p.Sentinels}
 	server := redis.New(cfg, node, clocks, logger)
-	go tcp.ServePort(p.listener, tcp.PortConfig{
-		Plain: p.Plain, TLS12: p.TLS12, Anonymous: p.Anonymous != "", From: p.From,
-		Proxies: p.limits.Proxies, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
-	}, tcp.PortDeps{
-		Auth: p.gate, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, Rejection: redisRejection, Full: p.full,
-		AddCapacitySource: node.AddCapacitySource,
-	})
+	go func() {
+		tcp.ServePort(p.listener, tcp.PortConfig{
+			Plain: p.Plain, TLS12: p.TLS12, Anonymous: p.Anonymous != "", From: p.From,
+			Proxies: p.limits.Proxies, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
+		}, tcp.PortDeps{
+			Auth: p.gate, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, Rejection: redisRejection, Full: p.full,
+			AddCapacitySource: node.AddCapacitySource,
+		})
+		if ctx.Err() == nil {
+			host.report(health.ListenerFailed, host.node+" no longer accepts Redis connections", "restart it")
+		}
+	}()
 	logger.Info("the Redis port is open", "address", p.listener.Addr().String(), "plain", p.Plain, "anonymous", p.Anonymous,
 		"advertise", p.address)
 	if warning := p.Warning(); warning != "" {

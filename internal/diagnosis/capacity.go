@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"lockstep/api/capacity"
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/prose"
 )
@@ -44,7 +45,7 @@ func Amount(l *capacity.Limit, n int64) string {
 }
 
 // nearLimits returns one warning for each limit that is reached or nearly reached.
-func nearLimits(c *lockstepv1.Cluster) (all []Warning) {
+func nearLimits(c *lockstepv1.Cluster) (all health.Problems) {
 	for _, l := range capacity.All() {
 		u, node := Usage(c, l)
 		if u.Percent() < capacity.WarnPercent {
@@ -52,7 +53,7 @@ func nearLimits(c *lockstepv1.Cluster) (all []Warning) {
 		}
 		what := fmt.Sprintf("the %s limit%s is %d%% used (%s: %s of %s%s)", l.Name, prose.If(node != "", " on "+node), int(u.Percent()),
 			l.Description, Amount(l, u.Used), Amount(l, u.Limit), prose.If(u.Subject != "", ", largest: "+prose.Escape(u.Subject)))
-		all = append(all, Warning{what, l.Remedy})
+		all.Add(health.NearLimit, node, what, prose.If(c.GetLeader() == "", "once the cluster has a quorum, ")+l.Remedy)
 	}
 	return all
 }

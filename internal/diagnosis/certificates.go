@@ -2,9 +2,9 @@ package diagnosis
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/prose"
 )
@@ -12,28 +12,31 @@ import (
 // expiryWarning is how long before a certificate expires the warnings begin.
 const expiryWarning = 30 * 24 * time.Hour
 
-// Expiries returns warnings for the certificates of nodes and CAs that have expired or will do so soon.
-func Expiries(c *lockstepv1.Cluster, now time.Time) []Warning {
-	const remedy = "renew it: see `lockstepd certs --help`"
-	var nodes, cas []Warning
-	for _, n := range c.GetNodes() {
-		own := n.GetStatus().GetCertificates()
-		if own == nil {
-			continue
+// Certificates returns the problems of a node whose certificate or CAs have expired, or will soon.
+func Certificates(node string, own *lockstepv1.Certificates, now time.Time) (all health.Problems) {
+	if own.GetNotAfterS() == 0 {
+		return nil
+	}
+	until := time.Unix(own.GetNotAfterS(), 0).UTC()
+	for _, message := range Expiry("the certificate of node "+node, until, now) {
+		code := health.CertificateExpiring
+		if now.After(until) {
+			code = health.CertificateExpired
 		}
-		for _, what := range Expiry("the certificate of node "+nameOf(n), time.Unix(own.GetNotAfterS(), 0).UTC(), now) {
-			nodes = append(nodes, Warning{what, remedy})
-		}
-		for _, a := range own.GetCas() {
-			name := fmt.Sprintf("the certificate authority %q (%s)", a.GetName(), a.GetId())
-			for _, what := range Expiry(name, time.Unix(a.GetNotAfterS(), 0).UTC(), now) {
-				if w := (Warning{what + ", along with all certificates that it issued", remedy}); !slices.Contains(cas, w) {
-					cas = append(cas, w)
-				}
+		all.Add(code, node, message, "renew it with `lockstepd certs renew`, or at the CA that issued it")
+	}
+	for _, ca := range own.GetCas() {
+		const advice = "rotate the CA: see `lockstepd certs ca --help`"
+		until := time.Unix(ca.GetNotAfterS(), 0).UTC()
+		for _, message := range Expiry(fmt.Sprintf("the CA %q (%s)", ca.GetName(), ca.GetId()), until, now) {
+			if now.After(until) && ca.GetId() == own.GetIssuer() {
+				all.Add(health.CertificateExpired, node, message+", along with the certificate of node "+node, advice)
+			} else {
+				all.Add(health.CertificateExpiring, "", message+", along with all certificates that it issued", advice)
 			}
 		}
 	}
-	return append(nodes, cas...)
+	return all
 }
 
 // Expiry returns a warning if something expires soon or has expired.

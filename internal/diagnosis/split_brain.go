@@ -3,12 +3,16 @@ package diagnosis
 import (
 	"slices"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/prose"
 )
 
-// SplitBrain returns the split brains that the nodes report, without duplicates, and sentences that say what to do about them.
-func SplitBrain(c *lockstepv1.Cluster) (details []string, remedy string) {
+// SplitBrainAdvice is the advice for every kind of split brain.
+const SplitBrainAdvice = `follow "Split brain" in docs/repair.md now`
+
+// splitBrain returns the split brains that the nodes report, without duplicates.
+func splitBrain(c *lockstepv1.Cluster) (all health.Problems) {
+	var details []string
 	diverged := map[[2]string]bool{}
 	for _, n := range c.GetNodes() {
 		for _, s := range n.GetStatus().GetSplitBrain() {
@@ -19,9 +23,13 @@ func SplitBrain(c *lockstepv1.Cluster) (details []string, remedy string) {
 		}
 	}
 	slices.Sort(details)
-	node := outlier(diverged)
-	remedy = prose.If(node != "", "Only "+node+" differs from the others: stop it now. ") + `See "Split brain" in docs/repair.md.`
-	return slices.Compact(details), remedy
+	for _, detail := range slices.Compact(details) {
+		all.Add(health.SplitBrain, "", "split brain: "+detail, SplitBrainAdvice)
+	}
+	if node := outlier(diverged); node != "" {
+		all.Add(health.Diverged, node, "only "+node+" differs from the others", "stop it now")
+	}
+	return all
 }
 
 // outlier returns the node that differs from several others, if no other two nodes differ. Otherwise it returns "".

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/trace"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
@@ -61,6 +62,8 @@ type Config struct {
 	Seed uint64
 	// Halts allows nodes to halt and only records it. Otherwise a halt fails the test.
 	Halts bool
+	// HostProblems, if not nil, returns the problems of a node's machine.
+	HostProblems func(name string) health.Problems
 	// Stores returns the disk of a node. If nil, nodes get new disks in memory.
 	Stores func(name string) raftwire.Stores
 	// Clocks are the clocks of all nodes and of the network. The zero value means the system's
@@ -270,6 +273,10 @@ func (c *Cluster) deps(m *member) nodes.Deps {
 	if c.cfg.Observer != nil {
 		observer = c.cfg.Observer(m.name)
 	}
+	var hostProblems func() health.Problems
+	if c.cfg.HostProblems != nil {
+		hostProblems = func() health.Problems { return c.cfg.HostProblems(m.name) }
+	}
 	return nodes.Deps{
 		Network: m.host,
 		Stores:  stores,
@@ -277,6 +284,7 @@ func (c *Cluster) deps(m *member) nodes.Deps {
 		Rand:    rand.New(rand.NewPCG(c.rand.Uint64(), c.rand.Uint64())),
 		Logger:  logger().With("node", m.name),
 		Applied: c.cfg.Applied, Observer: observer, Audit: c.cfg.Audit, Tracing: c.cfg.Tracing, Certificates: m.certificate.Load,
+		HostProblems: hostProblems,
 		Report: func(w io.Writer) error {
 			_, err := io.WriteString(w, m.name)
 			return err

@@ -93,8 +93,7 @@ func (s *Server) askAll() *lockstepv1.Cluster {
 // statusOf asks one node, until late is closed.
 func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Status, problem string) {
 	if node == s.id.Node {
-		st = s.ProbedStatus()
-		return st, st.GetWaits()
+		return s.ProbedStatus(), ""
 	}
 	response := make(chan *lockstepv1.Status, 1)
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Status{Status: &lockstepv1.GetStatus{}}}
@@ -104,12 +103,12 @@ func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Sta
 	case <-late:
 	}
 	if st != nil {
-		return st, st.GetWaits()
+		return st, ""
 	}
 	if why := s.peers.Rejection(node); why != "" {
-		return nil, node + " is running, but not connected to " + s.id.Node + ": " + why
+		return nil, "running, but not connected to " + s.id.Node + ": " + why
 	}
-	return nil, node + " does not answer " + s.id.Node
+	return nil, "no response to " + s.id.Node
 }
 
 // ProbedStatus implements peerrpc.Responder. It waits for a quorum check for at most half of statusTimeout.
@@ -141,7 +140,7 @@ func silentLeader(c *lockstepv1.Cluster) string {
 	return ""
 }
 
-// getCluster replies with the latest collected status. The findings follow from what the principal may see of it.
+// getCluster replies with the latest collected status. The problems follow from what the principal may see of it.
 func getCluster(q *request) {
 	s := q.server
 	s.statusCache.mu.Lock()
@@ -159,6 +158,7 @@ func getCluster(q *request) {
 			HideSubjects(n.GetStatus())
 		}
 	}
-	c.Findings = diagnosis.Findings(c, s.clocks.Wall())
+	problems := diagnosis.Problems(c)
+	c.Problems, c.Health, c.Summary = problems.Proto(), string(problems.State()), diagnosis.Summary(c, problems)
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Cluster{Cluster: c}})
 }

@@ -24,6 +24,9 @@ type freshness struct {
 	index uint64
 	// committed is the highest read index that a leader has reported, whether this node has reached it or not.
 	committed uint64
+	// goal is a read index that was reported at goalSet. It is 0 once the node has reached it.
+	goal    uint64
+	goalSet time.Time
 	// recovered is set once the node has the state that it had before its restart.
 	recovered atomic.Bool
 }
@@ -45,6 +48,9 @@ func (s *Server) since(i instant) time.Duration {
 func (f *freshness) note(since instant, index uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if index >= f.goal {
+		f.goal = 0
+	}
 	if since.mono.After(f.since.mono) {
 		f.since, f.index = since, index
 	}
@@ -85,16 +91,6 @@ func (s *Server) Recovered(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	}
-}
-
-// CaughtUp reports whether this node has been up to date at some point since it started. If not, it first asks the leader, which
-// takes less than two seconds.
-func (s *Server) CaughtUp() bool {
-	if since, _ := s.fresh.last(); since.mono.IsZero() {
-		s.prove()
-	}
-	since, _ := s.fresh.last()
-	return !since.mono.IsZero()
 }
 
 // ageWithin checks that this node's state is no older than bound, and asks the leader if it has no such proof yet. It returns the
@@ -233,7 +229,7 @@ func (s *Server) readIndex(done func(index uint64, problem *lockstepv1.Problem))
 	s.asker.Ask(node, q, func(r *lockstepv1.PeerReply) {
 		switch b := r.GetBody().(type) {
 		case *lockstepv1.PeerReply_ReadIndex:
-			s.fresh.noteCommitted(b.ReadIndex.GetIndex())
+			s.fresh.noteCommitted(b.ReadIndex.GetIndex(), s.clocks.Mono.Now())
 			done(b.ReadIndex.GetIndex(), nil)
 		case *lockstepv1.PeerReply_Problem:
 			done(0, b.Problem)

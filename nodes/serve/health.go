@@ -1,10 +1,14 @@
 package serve
 
 import (
+	"fmt"
 	"sync"
 	"time"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
+	"lockstep/internal/diagnosis"
 )
 
 const (
@@ -17,8 +21,8 @@ const (
 // measureInterval is the shortest time between two measurements.
 const measureInterval = time.Second
 
-// health holds a node's measurements for its status.
-type health struct {
+// measurements holds a node's measurements for its status.
+type measurements struct {
 	mu sync.Mutex
 	// measured is when the last measurement began, and done is closed when it has ended.
 	measured time.Time
@@ -32,7 +36,7 @@ type health struct {
 
 // measure measures the round-trip time to the other voters. The returned channel is closed when all have answered or failed.
 func (s *Server) measure() <-chan struct{} {
-	h, now := &s.health, s.clocks.Mono.Now()
+	h, now := &s.measurements, s.clocks.Mono.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.done != nil && now.Sub(h.measured) < measureInterval {
@@ -87,7 +91,7 @@ func (s *Server) ask(node string, responded func(took time.Duration, ok bool)) {
 	})
 }
 
-func (h *health) note(node string, took time.Duration) {
+func (h *measurements) note(node string, took time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.roundTrips == nil {
@@ -96,7 +100,7 @@ func (h *health) note(node string, took time.Duration) {
 	h.roundTrips[node] = took
 }
 
-// describeHealth adds split brains, the free disk space, lost audit records and round-trip times to a status.
+// describeHealth adds problems, split brains, the free disk space, lost audit records and round-trip times to a status.
 func (s *Server) describeHealth(st *lockstepv1.Status) {
 	for _, f := range s.splitBrain.Findings() {
 		st.SplitBrain = append(st.SplitBrain, &lockstepv1.SplitBrain{Kind: string(f.Kind), Node: f.Node, Detail: f.Detail})
@@ -107,19 +111,58 @@ func (s *Server) describeHealth(st *lockstepv1.Status) {
 		}
 	}
 	st.HeartbeatTimeoutNs = int64(s.heartbeatTimeout)
-	lost, now := s.AuditLost(), s.clocks.Mono.Now()
-	h := &s.health
+	st.AuditLost = s.recentAuditLoss()
+	st.Problems = s.problems().Proto()
+	h := &s.measurements
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if lost > h.lost {
-		h.lost, h.lostAt = lost, now
-	}
-	if lost > 0 && now.Sub(h.lostAt) < auditLossWindow {
-		st.AuditLost = lost
-	}
 	for _, m := range st.GetMembers() { // in their order
 		if d := h.roundTrips[m.GetNode()]; d > 0 {
 			st.Distances = append(st.Distances, &lockstepv1.Distance{Node: m.GetNode(), RoundTripNs: int64(d)})
 		}
 	}
+}
+
+// recentAuditLoss returns the number of lost audit records, or 0 if none was lost recently.
+func (s *Server) recentAuditLoss() uint64 {
+	lost, now := s.AuditLost(), s.clocks.Mono.Now()
+	h := &s.measurements
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if lost > h.lost {
+		h.lost, h.lostAt = lost, now
+	}
+	if now.Sub(h.lostAt) >= auditLossWindow {
+		return 0
+	}
+	return lost
+}
+
+// Problems returns the server's part of the node's problems. It does not block.
+func (s *Server) Problems() (all health.Problems) {
+	node := s.id.Node
+	if s.fresh.lagging(s.clocks.Mono.Now()) {
+		all.Add(health.Lagging, node, fmt.Sprintf("%s is more than %v behind the leader", node, maxLag),
+			"if this persists, check its disk, CPU and network")
+	}
+	if lost := s.recentAuditLoss(); lost > 0 {
+		all.Add(health.AuditFailing, node, fmt.Sprintf("%s dropped audit records (%d in total)", node, lost), "see its log for the cause")
+	}
+	if b := s.backups.Load(); b.GetProblem() != "" {
+		all.Add(health.BackupFailing, node, fmt.Sprintf("the last backup of %s failed: %s", node, b.GetProblem()),
+			"fix the cause; the node retries every minute")
+	}
+	for _, f := range s.splitBrain.Findings() {
+		all.Add(health.SplitBrain, "", "split brain: "+f.Detail, diagnosis.SplitBrainAdvice)
+	}
+	switch table := s.Routes(); {
+	case table == nil:
+	case table.Self().State() == routes.Removed:
+		all.Add(health.ClusterRemoved, "", "cluster "+s.id.Cluster+" was removed from its federation, and only redirects clients",
+			"point its clients to another cluster, then stop its nodes")
+	case !table.Confirmed:
+		all.Add(health.ClusterInactive, "", "cluster "+s.id.Cluster+" is inactive, and serves no path",
+			"if it is new, see `lockstep routes add --help`; if it was wiped, restored or recovered, `lockstep routes activate --help`")
+	}
+	return all
 }

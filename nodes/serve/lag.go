@@ -6,6 +6,9 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
+// maxLag is how long a healthy node may take to apply an entry that it knows to be committed.
+const maxLag = 5 * time.Second
+
 // Lag is how far the state of a node is behind that of its cluster.
 type Lag struct {
 	// Entries is the number of committed entries that the node has not applied. It does not grow while the node is cut off.
@@ -42,8 +45,36 @@ func (s *Server) describeLag(st *lockstepv1.Status) {
 	}
 }
 
-func (f *freshness) noteCommitted(index uint64) {
+// noteCommitted records a read index from the leader.
+func (f *freshness) noteCommitted(index uint64, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.committed = max(f.committed, index)
+	if f.goal == 0 {
+		f.goal, f.goalSet = index, now
+	}
+}
+
+// lagging reports whether the node has failed to reach a read index within maxLag.
+func (f *freshness) lagging(now time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.goal != 0 && now.Sub(f.goalSet) > maxLag
+}
+
+// CaughtUp reports whether this node has been up to date at some point since it started.
+func (s *Server) CaughtUp() bool {
+	since, _ := s.fresh.last()
+	return !since.mono.IsZero()
+}
+
+// RefreshLag asks the leader for its read index, unless the node was recently up to date. Until
+// the node has caught up once, it also waits for the result, for less than two seconds.
+func (s *Server) RefreshLag() {
+	switch since, _ := s.fresh.last(); {
+	case since.mono.IsZero():
+		s.prove()
+	case s.counted && s.since(since) > maxLag:
+		s.startProof()
+	}
 }

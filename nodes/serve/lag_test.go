@@ -3,7 +3,9 @@ package serve
 import (
 	"log/slog"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
@@ -23,8 +25,20 @@ func TestLagCountsToTheHighestKnownCommit(t *testing.T) {
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { t.Fatal(reason) })
 	require.NoError(t, err)
 	s := &Server{raft: committing{index: 5}, replica: r, clocks: clocks.Steady()}
-	s.fresh.noteCommitted(3)
+	s.fresh.noteCommitted(3, time.Time{})
 	require.EqualValues(t, 5, s.knownLag().Entries, "entries have arrived since the last proof")
-	s.fresh.noteCommitted(8)
+	s.fresh.noteCommitted(8, time.Time{})
 	require.EqualValues(t, 8, s.knownLag().Entries)
+}
+
+func TestLaggingUntilAReadIndexIsReached(t *testing.T) {
+	var f freshness
+	start := time.Unix(1, 0)
+	late := start.Add(maxLag + 1)
+	f.noteCommitted(7, start)
+	assert.False(t, f.lagging(start.Add(maxLag)))
+	f.noteCommitted(9, late)
+	assert.True(t, f.lagging(late), "a newer index does not extend the deadline")
+	f.note(instant{mono: start}, 7)
+	assert.False(t, f.lagging(late))
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
 	"lockstep/engine"
@@ -102,6 +103,8 @@ type Deps struct {
 	HeartbeatTimeout time.Duration
 	// Tracer is nil if the node records no spans.
 	Tracer *spans.Tracer
+	// Problems returns all of the node's problems, for the status.
+	Problems func() health.Problems
 	// SplitBrain has findings for the status.
 	SplitBrain *splitbrain.Monitor
 	// Audit is this node's audit log, or nil if it keeps none.
@@ -148,7 +151,8 @@ type Server struct {
 	// diskFree may be nil.
 	diskFree         func() (uint64, error)
 	heartbeatTimeout time.Duration
-	health           health
+	measurements     measurements
+	problems         func() health.Problems
 	splitBrain       *splitbrain.Monitor
 	// tracer may be nil.
 	tracer *spans.Tracer
@@ -200,7 +204,7 @@ func New(deps Deps) *Server {
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain, tracer: deps.Tracer,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
 		largeSlots: fairshare.NewFairSemaphore(maxConcurrentLarge()), backupLock: make(chan struct{}, 1), bug: deps.Bug,
-		report: deps.Report, meter: deps.Meter,
+		report: deps.Report, meter: deps.Meter, problems: deps.Problems,
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
 	s.pushes = pushes{receivers: map[engine.SessionID]*receiver{}}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/authz"
@@ -38,6 +39,8 @@ func hideCounts(st *lockstepv1.Status) {
 	st.Clients, st.Requests = 0, 0
 	st.Backups, st.Capacity = nil, nil
 	st.DiskFree, st.AuditLost = nil, 0
+	st.Problems = health.FromProto(st.GetProblems()).
+		Without(health.DiskLow, health.AuditFailing, health.BackupFailing, health.NoBackups).Proto()
 	st.CountsHidden = true
 }
 

@@ -43,7 +43,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} cannot serve clients'
-          description: 'The node is running, but knows no leader or does not take part in its cluster.'
+          description: 'The node is running, but cannot serve or persist. lockstep status and its /readyz show why.'
           runbook: docs/repair.md#alerts
       - alert: LockstepLeaderChanges
         expr: sum by (job) (increase(lockstep_leaderships_total[15m])) > 3
@@ -64,7 +64,7 @@ groups:
           runbook: docs/repair.md#alerts
       - alert: LockstepNodeBehind
         expr: |
-          lockstep_lag_entries > 10000
+          max without (code, severity) (lockstep_problem{code="lagging"}) == 1
           or lockstep_lag_seconds > 30
         for: 5m
         labels:
@@ -92,21 +92,30 @@ groups:
           description: 'Every lock operation waits for the disks of a majority. At raft.write-deadline the node halts.'
           runbook: docs/repair.md#alerts
       - alert: LockstepDiskStalls
-        expr: lockstep_disk_slow_write_seconds > 1
+        expr: lockstep_problem{code=~"disk_slow|disk_stalled"} == 1
         labels:
           severity: warning
         annotations:
-          summary: 'The disk of {{ $labels.instance }} has stalled for {{ $value | humanizeDuration }}'
+          summary: 'The disk of {{ $labels.instance }} has stalled'
           description: 'A leader with such a disk resigns if the others are quicker. At raft.write-deadline the node halts.'
           runbook: docs/repair.md#alerts
       - alert: LockstepDiskFull
-        expr: lockstep_disk_free_bytes < 1e9
+        expr: max without (code, severity) (lockstep_problem{code=~"disk_low|disk_full"}) == 1
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left'
+          summary: '{{ $labels.instance }} is running out of disk space or inodes'
           description: 'The node halts when the disk is full.'
+          runbook: docs/repair.md#alerts
+      - alert: LockstepNodeProblem
+        expr: lockstep_problem{code=~"audit_failing|backup_failing|cluster_removed"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} reports {{ $labels.code }}'
+          description: 'lockstep status has the details and the next step.'
           runbook: docs/repair.md#alerts
       - alert: LockstepDiskFillsUp
         expr: predict_linear(lockstep_disk_free_bytes[6h], 3 * 86400) < 0

@@ -216,8 +216,8 @@ tests:
   - name: a node is behind
     interval: 1m
     input_series:
-      - series: 'lockstep_lag_entries{job="lockstep",instance="n2"}'
-        values: 50000x20
+      - series: 'lockstep_problem{job="lockstep",instance="n2",code="lagging"}'
+        values: 1x20
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -257,19 +257,30 @@ tests:
   - name: a disk stalls
     interval: 1m
     input_series:
-      - series: 'lockstep_disk_slow_write_seconds{job="lockstep",instance="n1"}'
-        values: 0 0 5
+      - series: 'lockstep_problem{job="lockstep",instance="n1",code="disk_slow"}'
+        values: 0 0 1
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 2m
         exp_samples:
           - labels: '{alertname="LockstepDiskStalls"}'
             value: 1
+  - name: the audit log fails
+    interval: 1m
+    input_series:
+      - series: 'lockstep_problem{job="lockstep",instance="n1",code="audit_failing"}'
+        values: 1x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="LockstepNodeProblem"}'
+            value: 1
   - name: a disk is full
     interval: 1m
     input_series:
-      - series: 'lockstep_disk_free_bytes{job="lockstep",instance="n1"}'
-        values: 5e8x10
+      - series: 'lockstep_problem{job="lockstep",instance="n1",code="disk_low"}'
+        values: 1x10
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m

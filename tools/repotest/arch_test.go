@@ -32,10 +32,11 @@ var rules = []rule{
 	{"internal", []string{}, "every layer uses these packages, so they import none"},
 	{"internal/clientconfig", []string{"internal/configfile", "transport"}, "it resolves a cluster, and does not connect"},
 	{"internal/clienthooks", []string{"api/..."}, "clients and recorders share its types, so it imports neither"},
-	{"internal/diagnosis", []string{"api/...", "internal/prose"}, "nodes and commands share its findings, so it imports neither"},
+	{"internal/diagnosis", []string{"api/...", "internal/prose"}, "nodes and commands share it, so it imports neither"},
 	{"internal/localcluster", []string{"internal/configfile", "transport/..."}, "it runs nodes as processes, and does not link them"},
 
 	{"api", []string{}, "every package may import the protocol, so it imports none"},
+	{"api/health", []string{"api/lockstep/v1"}, "nodes and clients share the list of problems, so it imports neither"},
 	{"api/routes", []string{"api/capacity", "api/lockpath"}, "clients and engines share the table of routes, so it imports neither"},
 
 	{"engine", []string{
@@ -48,7 +49,7 @@ var rules = []rule{
 	{"transport/certs/pki", []string{"internal/configfile", "transport/certs"}, "it keeps certificates in files"},
 
 	{"nodes", []string{
-		"api/...", "engine/...", "internal/testprobe", "nodes/...", "transport/...",
+		"api/...", "engine/...", "internal/diagnosis", "internal/testprobe", "nodes/...", "transport/...",
 	}, "a server needs no client, and nothing imports a command"},
 	{"nodes/audit", []string{
 		"api/...", "engine/...", "internal/ratelimit", "nodes/fairshare", "nodes/group/replica",

@@ -96,7 +96,7 @@ func arriving(ctx context.Context, from net.Listener, clock clockwork.Clock) ite
 			switch raw, err := from.Accept(); {
 			case err == nil:
 				more = yield(raw)
-			case errors.Is(err, net.ErrClosed):
+			case errors.Is(err, net.ErrClosed), errors.Is(err, syscall.EINVAL): // the socket is no longer listening
 				return
 			default:
 				pause, cancel := clocks.WithTimeout(ctx, clock, acceptPause, err)

@@ -10457,8 +10457,12 @@ type Cluster struct {
 	// The node that serves with a quorum, or empty.
 	Leader string          `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
 	Nodes  []*Cluster_Node `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// The critical ones come first.
-	Findings      []*Cluster_Finding `protobuf:"bytes,5,rep,name=findings,proto3" json:"findings,omitempty"`
+	// The problems of all nodes and of the cluster, the most severe first.
+	Problems []*HealthProblem `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
+	// "OK", "DEGRADED" or "DOWN".
+	Health string `protobuf:"bytes,6,opt,name=health,proto3" json:"health,omitempty"`
+	// One line, such as "2 of 3 nodes are up (leader: n1)".
+	Summary       string `protobuf:"bytes,7,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10521,11 +10525,106 @@ func (x *Cluster) GetNodes() []*Cluster_Node {
 	return nil
 }
 
-func (x *Cluster) GetFindings() []*Cluster_Finding {
+func (x *Cluster) GetProblems() []*HealthProblem {
 	if x != nil {
-		return x.Findings
+		return x.Problems
 	}
 	return nil
+}
+
+func (x *Cluster) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
+}
+
+func (x *Cluster) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+// HealthProblem is a condition that needs an operator's attention. See "Health" in docs/run.md.
+type HealthProblem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A stable identifier, such as "disk_full".
+	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	// "warning", "error", "fatal" or "critical".
+	Severity string `protobuf:"bytes,2,opt,name=severity,proto3" json:"severity,omitempty"`
+	// Empty if the problem affects the whole cluster.
+	Node    string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// The next step. Empty if the message includes it.
+	Advice        string `protobuf:"bytes,5,opt,name=advice,proto3" json:"advice,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HealthProblem) Reset() {
+	*x = HealthProblem{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HealthProblem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HealthProblem) ProtoMessage() {}
+
+func (x *HealthProblem) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HealthProblem.ProtoReflect.Descriptor instead.
+func (*HealthProblem) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+}
+
+func (x *HealthProblem) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *HealthProblem) GetSeverity() string {
+	if x != nil {
+		return x.Severity
+	}
+	return ""
+}
+
+func (x *HealthProblem) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *HealthProblem) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *HealthProblem) GetAdvice() string {
+	if x != nil {
+		return x.Advice
+	}
+	return ""
 }
 
 // GetStatus asks a node for its own status and for what it knows about the cluster.
@@ -10537,7 +10636,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10549,7 +10648,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10562,7 +10661,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 type Status struct {
@@ -10635,14 +10734,16 @@ type Status struct {
 	// The cluster belongs to a federation, and serves no path until an operator activates it.
 	Unconfirmed bool `protobuf:"varint,131,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	// The usage of each limit that can make this node reject requests. counts_hidden applies.
-	Capacity      []*Capacity `protobuf:"bytes,132,rep,name=capacity,proto3" json:"capacity,omitempty"`
+	Capacity []*Capacity `protobuf:"bytes,132,rep,name=capacity,proto3" json:"capacity,omitempty"`
+	// The problems that this node detects. counts_hidden applies to storage warnings.
+	Problems      []*HealthProblem `protobuf:"bytes,140,rep,name=problems,proto3" json:"problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10654,7 +10755,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10667,7 +10768,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Status) GetNode() string {
@@ -10964,6 +11065,13 @@ func (x *Status) GetCapacity() []*Capacity {
 	return nil
 }
 
+func (x *Status) GetProblems() []*HealthProblem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
 // Capacity is the usage of one limit. See "Capacity" in docs/reference.md.
 type Capacity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -10981,7 +11089,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10993,7 +11101,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11006,7 +11114,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Capacity) GetName() string {
@@ -11051,7 +11159,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11063,7 +11171,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11076,7 +11184,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -11112,7 +11220,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11124,7 +11232,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11137,7 +11245,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Distance) GetNode() string {
@@ -11173,7 +11281,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11185,7 +11293,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11198,7 +11306,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -11253,7 +11361,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11265,7 +11373,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11278,7 +11386,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CA) GetId() string {
@@ -11329,7 +11437,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11341,7 +11449,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11354,7 +11462,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -11418,7 +11526,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11430,7 +11538,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11443,7 +11551,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *BackupRequest) GetReport() bool {
@@ -11467,7 +11575,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11479,7 +11587,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11492,7 +11600,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -11564,7 +11672,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11576,7 +11684,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11589,7 +11697,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -11620,7 +11728,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11632,7 +11740,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11645,7 +11753,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -11714,7 +11822,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11726,7 +11834,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11739,7 +11847,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -11758,7 +11866,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11770,7 +11878,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11783,7 +11891,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -11802,7 +11910,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11814,7 +11922,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11827,7 +11935,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -11846,7 +11954,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11858,7 +11966,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11871,7 +11979,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -11890,7 +11998,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11902,7 +12010,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11915,7 +12023,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -11934,7 +12042,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11946,7 +12054,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11959,7 +12067,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -11982,7 +12090,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11994,7 +12102,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12007,7 +12115,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -12064,7 +12172,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12076,7 +12184,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12089,7 +12197,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -12142,7 +12250,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12154,7 +12262,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12167,7 +12275,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -12186,7 +12294,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12198,7 +12306,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12211,7 +12319,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -12230,7 +12338,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12242,7 +12350,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12255,7 +12363,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -12274,7 +12382,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12286,7 +12394,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12299,7 +12407,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -12318,7 +12426,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12330,7 +12438,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12343,7 +12451,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -12362,7 +12470,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12374,7 +12482,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12387,7 +12495,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -12406,7 +12514,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12418,7 +12526,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12431,7 +12539,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -12450,7 +12558,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12462,7 +12570,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12475,7 +12583,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -12494,7 +12602,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12506,7 +12614,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12519,7 +12627,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -12538,7 +12646,7 @@ type GetLockResponse struct {
 
 func (x *GetLockResponse) Reset() {
 	*x = GetLockResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12550,7 +12658,7 @@ func (x *GetLockResponse) String() string {
 func (*GetLockResponse) ProtoMessage() {}
 
 func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12563,7 +12671,7 @@ func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLockResponse.ProtoReflect.Descriptor instead.
 func (*GetLockResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *GetLockResponse) GetLockInfo() *LockInfo {
@@ -12582,7 +12690,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12594,7 +12702,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12607,7 +12715,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -12626,7 +12734,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12638,7 +12746,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12651,7 +12759,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -12670,7 +12778,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12682,7 +12790,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12695,7 +12803,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -12714,7 +12822,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12726,7 +12834,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12739,7 +12847,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -12758,7 +12866,7 @@ type GetWaitGraphResponse struct {
 
 func (x *GetWaitGraphResponse) Reset() {
 	*x = GetWaitGraphResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12770,7 +12878,7 @@ func (x *GetWaitGraphResponse) String() string {
 func (*GetWaitGraphResponse) ProtoMessage() {}
 
 func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12783,7 +12891,7 @@ func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
@@ -12802,7 +12910,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12814,7 +12922,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12827,7 +12935,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -12846,7 +12954,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12858,7 +12966,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12871,7 +12979,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -12890,7 +12998,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12902,7 +13010,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12915,7 +13023,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -12934,7 +13042,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12946,7 +13054,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12959,7 +13067,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
@@ -12978,7 +13086,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12990,7 +13098,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13003,7 +13111,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -13022,7 +13130,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13034,7 +13142,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13047,7 +13155,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -13066,7 +13174,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13078,7 +13186,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13091,7 +13199,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -13110,7 +13218,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13122,7 +13230,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13135,7 +13243,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -13154,7 +13262,7 @@ type GetRoutesResponse struct {
 
 func (x *GetRoutesResponse) Reset() {
 	*x = GetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13166,7 +13274,7 @@ func (x *GetRoutesResponse) String() string {
 func (*GetRoutesResponse) ProtoMessage() {}
 
 func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13179,7 +13287,7 @@ func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *GetRoutesResponse) GetRoutes() *Routes {
@@ -13198,7 +13306,7 @@ type GetRangeResponse struct {
 
 func (x *GetRangeResponse) Reset() {
 	*x = GetRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13210,7 +13318,7 @@ func (x *GetRangeResponse) String() string {
 func (*GetRangeResponse) ProtoMessage() {}
 
 func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13223,7 +13331,7 @@ func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
 func (*GetRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *GetRangeResponse) GetRangeState() *RangeState {
@@ -13242,7 +13350,7 @@ type InitRoutesResponse struct {
 
 func (x *InitRoutesResponse) Reset() {
 	*x = InitRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13254,7 +13362,7 @@ func (x *InitRoutesResponse) String() string {
 func (*InitRoutesResponse) ProtoMessage() {}
 
 func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13267,7 +13375,7 @@ func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
 func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *InitRoutesResponse) GetDone() *Done {
@@ -13286,7 +13394,7 @@ type SetClustersResponse struct {
 
 func (x *SetClustersResponse) Reset() {
 	*x = SetClustersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13298,7 +13406,7 @@ func (x *SetClustersResponse) String() string {
 func (*SetClustersResponse) ProtoMessage() {}
 
 func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13311,7 +13419,7 @@ func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
 func (*SetClustersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SetClustersResponse) GetDone() *Done {
@@ -13330,7 +13438,7 @@ type ActivateClusterResponse struct {
 
 func (x *ActivateClusterResponse) Reset() {
 	*x = ActivateClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13342,7 +13450,7 @@ func (x *ActivateClusterResponse) String() string {
 func (*ActivateClusterResponse) ProtoMessage() {}
 
 func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13355,7 +13463,7 @@ func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateClusterResponse.ProtoReflect.Descriptor instead.
 func (*ActivateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ActivateClusterResponse) GetDone() *Done {
@@ -13374,7 +13482,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13386,7 +13494,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13399,7 +13507,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -13418,7 +13526,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13430,7 +13538,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13443,7 +13551,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -13462,7 +13570,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13474,7 +13582,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13487,7 +13595,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -13506,7 +13614,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13518,7 +13626,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13531,7 +13639,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -13550,7 +13658,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13562,7 +13670,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13575,7 +13683,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -13594,7 +13702,7 @@ type AcceptRangeResponse struct {
 
 func (x *AcceptRangeResponse) Reset() {
 	*x = AcceptRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13606,7 +13714,7 @@ func (x *AcceptRangeResponse) String() string {
 func (*AcceptRangeResponse) ProtoMessage() {}
 
 func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13619,7 +13727,7 @@ func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRangeResponse.ProtoReflect.Descriptor instead.
 func (*AcceptRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *AcceptRangeResponse) GetDone() *Done {
@@ -13639,7 +13747,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13651,7 +13759,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13664,7 +13772,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -13686,7 +13794,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13698,7 +13806,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13711,7 +13819,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13740,7 +13848,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13752,7 +13860,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13765,7 +13873,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -13805,7 +13913,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13817,7 +13925,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13830,7 +13938,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -13900,7 +14008,7 @@ type RangeState struct {
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13912,7 +14020,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13925,7 +14033,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -14051,7 +14159,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14063,7 +14171,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14076,7 +14184,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -14109,7 +14217,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14121,7 +14229,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14134,7 +14242,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -14183,7 +14291,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14195,7 +14303,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14208,7 +14316,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -14242,7 +14350,7 @@ type ActivateCluster struct {
 
 func (x *ActivateCluster) Reset() {
 	*x = ActivateCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14254,7 +14362,7 @@ func (x *ActivateCluster) String() string {
 func (*ActivateCluster) ProtoMessage() {}
 
 func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14267,7 +14375,7 @@ func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateCluster.ProtoReflect.Descriptor instead.
 func (*ActivateCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ActivateCluster) GetHeader() *RequestHeader {
@@ -14309,7 +14417,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14321,7 +14429,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14334,7 +14442,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -14367,7 +14475,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14379,7 +14487,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14392,7 +14500,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -14440,7 +14548,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14452,7 +14560,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14465,7 +14573,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -14497,7 +14605,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14509,7 +14617,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14522,7 +14630,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -14566,7 +14674,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14578,7 +14686,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14591,7 +14699,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -14633,7 +14741,7 @@ type AcceptRange struct {
 
 func (x *AcceptRange) Reset() {
 	*x = AcceptRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14645,7 +14753,7 @@ func (x *AcceptRange) String() string {
 func (*AcceptRange) ProtoMessage() {}
 
 func (x *AcceptRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14658,7 +14766,7 @@ func (x *AcceptRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRange.ProtoReflect.Descriptor instead.
 func (*AcceptRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *AcceptRange) GetHeader() *RequestHeader {
@@ -14713,7 +14821,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14725,7 +14833,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14776,7 +14884,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14788,7 +14896,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14865,7 +14973,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14877,7 +14985,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14919,7 +15027,7 @@ type Cluster_Node struct {
 	Member *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
 	// Unset if the node does not answer.
 	Status *Status `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
-	// Why the node does not answer or does not take part, or empty.
+	// Why the node is unreachable, or empty.
 	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -14927,7 +15035,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14939,7 +15047,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14972,69 +15080,6 @@ func (x *Cluster_Node) GetStatus() *Status {
 func (x *Cluster_Node) GetProblem() string {
 	if x != nil {
 		return x.Problem
-	}
-	return ""
-}
-
-// Finding is something that needs an operator.
-type Cluster_Finding struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Locks are unavailable or unsafe now. Otherwise this is a warning.
-	Critical bool `protobuf:"varint,1,opt,name=critical,proto3" json:"critical,omitempty"`
-	// Sentences: what is wrong, and what to do.
-	What          string `protobuf:"bytes,2,opt,name=what,proto3" json:"what,omitempty"`
-	Remedy        string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Cluster_Finding) Reset() {
-	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Cluster_Finding) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Cluster_Finding) ProtoMessage() {}
-
-func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Cluster_Finding.ProtoReflect.Descriptor instead.
-func (*Cluster_Finding) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107, 1}
-}
-
-func (x *Cluster_Finding) GetCritical() bool {
-	if x != nil {
-		return x.Critical
-	}
-	return false
-}
-
-func (x *Cluster_Finding) GetWhat() string {
-	if x != nil {
-		return x.What
-	}
-	return ""
-}
-
-func (x *Cluster_Finding) GetRemedy() string {
-	if x != nil {
-		return x.Remedy
 	}
 	return ""
 }
@@ -15892,22 +15937,26 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04lost\x18\x06 \x01(\x04R\x04lost\x12\x19\n" +
 	"\bsince_ns\x18\a \x01(\x03R\asinceNs\"\f\n" +
 	"\n" +
-	"GetCluster\"\x83\x03\n" +
+	"GetCluster\"\xe0\x02\n" +
 	"\aCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
 	"\x06leader\x18\x03 \x01(\tR\x06leader\x12/\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x19.lockstep.v1.Cluster.NodeR\x05nodes\x128\n" +
-	"\bfindings\x18\x05 \x03(\v2\x1c.lockstep.v1.Cluster.FindingR\bfindings\x1az\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x19.lockstep.v1.Cluster.NodeR\x05nodes\x126\n" +
+	"\bproblems\x18\x05 \x03(\v2\x1a.lockstep.v1.HealthProblemR\bproblems\x12\x16\n" +
+	"\x06health\x18\x06 \x01(\tR\x06health\x12\x18\n" +
+	"\asummary\x18\a \x01(\tR\asummary\x1az\n" +
 	"\x04Node\x12+\n" +
 	"\x06member\x18\x01 \x01(\v2\x13.lockstep.v1.MemberR\x06member\x12+\n" +
 	"\x06status\x18\x02 \x01(\v2\x13.lockstep.v1.StatusR\x06status\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\x1aQ\n" +
-	"\aFinding\x12\x1a\n" +
-	"\bcritical\x18\x01 \x01(\bR\bcritical\x12\x12\n" +
-	"\x04what\x18\x02 \x01(\tR\x04what\x12\x16\n" +
-	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\v\n" +
-	"\tGetStatus\"\x8b\v\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\x85\x01\n" +
+	"\rHealthProblem\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x1a\n" +
+	"\bseverity\x18\x02 \x01(\tR\bseverity\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\x12\x18\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\x12\x16\n" +
+	"\x06advice\x18\x05 \x01(\tR\x06advice\"\v\n" +
+	"\tGetStatus\"\xc4\v\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -15958,7 +16007,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"federation\x18\x82\x01 \x01(\tR\n" +
 	"federation\x12!\n" +
 	"\vunconfirmed\x18\x83\x01 \x01(\bR\vunconfirmed\x122\n" +
-	"\bcapacity\x18\x84\x01 \x03(\v2\x15.lockstep.v1.CapacityR\bcapacityB\f\n" +
+	"\bcapacity\x18\x84\x01 \x03(\v2\x15.lockstep.v1.CapacityR\bcapacity\x127\n" +
+	"\bproblems\x18\x8c\x01 \x03(\v2\x1a.lockstep.v1.HealthProblemR\bproblemsB\f\n" +
 	"\n" +
 	"_disk_free\"b\n" +
 	"\bCapacity\x12\x12\n" +
@@ -16385,80 +16435,80 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*HistoryGap)(nil),              // 114: lockstep.v1.HistoryGap
 	(*GetCluster)(nil),              // 115: lockstep.v1.GetCluster
 	(*Cluster)(nil),                 // 116: lockstep.v1.Cluster
-	(*GetStatus)(nil),               // 117: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 118: lockstep.v1.Status
-	(*Capacity)(nil),                // 119: lockstep.v1.Capacity
-	(*SplitBrain)(nil),              // 120: lockstep.v1.SplitBrain
-	(*Distance)(nil),                // 121: lockstep.v1.Distance
-	(*Certificates)(nil),            // 122: lockstep.v1.Certificates
-	(*CA)(nil),                      // 123: lockstep.v1.CA
-	(*ScheduledBackups)(nil),        // 124: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 125: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 126: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 127: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 128: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 129: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 130: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),      // 131: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 132: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),      // 133: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 134: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 135: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 136: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 137: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 138: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 139: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 140: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 141: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 142: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 143: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 144: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 145: lockstep.v1.ListRulesResponse
-	(*GetLockResponse)(nil),         // 146: lockstep.v1.GetLockResponse
-	(*ListLocksResponse)(nil),       // 147: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 148: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 149: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 150: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),    // 151: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),         // 152: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 153: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 154: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),      // 155: lockstep.v1.GetClusterResponse
-	(*ListMembersResponse)(nil),     // 156: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 157: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 158: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 159: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),       // 160: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),        // 161: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),      // 162: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),     // 163: lockstep.v1.SetClustersResponse
-	(*ActivateClusterResponse)(nil), // 164: lockstep.v1.ActivateClusterResponse
-	(*SetRoutesResponse)(nil),       // 165: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),          // 166: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),           // 167: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),      // 168: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),   // 169: lockstep.v1.TransferRangeResponse
-	(*AcceptRangeResponse)(nil),     // 170: lockstep.v1.AcceptRangeResponse
-	(*GetRoutes)(nil),               // 171: lockstep.v1.GetRoutes
-	(*Routes)(nil),                  // 172: lockstep.v1.Routes
-	(*Draining)(nil),                // 173: lockstep.v1.Draining
-	(*GetRange)(nil),                // 174: lockstep.v1.GetRange
-	(*RangeState)(nil),              // 175: lockstep.v1.RangeState
-	(*InitRoutes)(nil),              // 176: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),             // 177: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),               // 178: lockstep.v1.SetRoutes
-	(*ActivateCluster)(nil),         // 179: lockstep.v1.ActivateCluster
-	(*Spread)(nil),                  // 180: lockstep.v1.Spread
-	(*Drain)(nil),                   // 181: lockstep.v1.Drain
-	(*Drained)(nil),                 // 182: lockstep.v1.Drained
-	(*CopyValues)(nil),              // 183: lockstep.v1.CopyValues
-	(*TransferRange)(nil),           // 184: lockstep.v1.TransferRange
-	(*AcceptRange)(nil),             // 185: lockstep.v1.AcceptRange
-	(*OpenSession_Outer)(nil),       // 186: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 187: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 188: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 189: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),         // 190: lockstep.v1.Cluster.Finding
+	(*HealthProblem)(nil),           // 117: lockstep.v1.HealthProblem
+	(*GetStatus)(nil),               // 118: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 119: lockstep.v1.Status
+	(*Capacity)(nil),                // 120: lockstep.v1.Capacity
+	(*SplitBrain)(nil),              // 121: lockstep.v1.SplitBrain
+	(*Distance)(nil),                // 122: lockstep.v1.Distance
+	(*Certificates)(nil),            // 123: lockstep.v1.Certificates
+	(*CA)(nil),                      // 124: lockstep.v1.CA
+	(*ScheduledBackups)(nil),        // 125: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 126: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 127: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 128: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 129: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 130: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 131: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),      // 132: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 133: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),      // 134: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 135: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 136: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 137: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 138: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 139: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 140: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 141: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 142: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 143: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 144: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 145: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 146: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),         // 147: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),       // 148: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 149: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),   // 150: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),   // 151: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),    // 152: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),         // 153: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 154: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 155: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),      // 156: lockstep.v1.GetClusterResponse
+	(*ListMembersResponse)(nil),     // 157: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 158: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 159: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 160: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),       // 161: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),        // 162: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),      // 163: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),     // 164: lockstep.v1.SetClustersResponse
+	(*ActivateClusterResponse)(nil), // 165: lockstep.v1.ActivateClusterResponse
+	(*SetRoutesResponse)(nil),       // 166: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),          // 167: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),           // 168: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),      // 169: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),   // 170: lockstep.v1.TransferRangeResponse
+	(*AcceptRangeResponse)(nil),     // 171: lockstep.v1.AcceptRangeResponse
+	(*GetRoutes)(nil),               // 172: lockstep.v1.GetRoutes
+	(*Routes)(nil),                  // 173: lockstep.v1.Routes
+	(*Draining)(nil),                // 174: lockstep.v1.Draining
+	(*GetRange)(nil),                // 175: lockstep.v1.GetRange
+	(*RangeState)(nil),              // 176: lockstep.v1.RangeState
+	(*InitRoutes)(nil),              // 177: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),             // 178: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),               // 179: lockstep.v1.SetRoutes
+	(*ActivateCluster)(nil),         // 180: lockstep.v1.ActivateCluster
+	(*Spread)(nil),                  // 181: lockstep.v1.Spread
+	(*Drain)(nil),                   // 182: lockstep.v1.Drain
+	(*Drained)(nil),                 // 183: lockstep.v1.Drained
+	(*CopyValues)(nil),              // 184: lockstep.v1.CopyValues
+	(*TransferRange)(nil),           // 185: lockstep.v1.TransferRange
+	(*AcceptRange)(nil),             // 186: lockstep.v1.AcceptRange
+	(*OpenSession_Outer)(nil),       // 187: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 188: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 189: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 190: lockstep.v1.Cluster.Node
 	(*Member)(nil),                  // 191: lockstep.v1.Member
 	(*Problem)(nil),                 // 192: lockstep.v1.Problem
 	(*TakePermits)(nil),             // 193: lockstep.v1.TakePermits
@@ -16519,7 +16569,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	70,  // 17: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
 	73,  // 18: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
 	76,  // 19: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	117, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	118, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	28,  // 21: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	29,  // 22: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
 	68,  // 23: lockstep.v1.ClientFrame.get_lock:type_name -> lockstep.v1.GetLock
@@ -16545,17 +16595,17 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	33,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	34,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	38,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	171, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	174, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	176, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	177, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	178, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	179, // 51: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
-	180, // 52: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	181, // 53: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	183, // 54: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	184, // 55: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	185, // 56: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
+	172, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	175, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	177, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	178, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	179, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	180, // 51: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
+	181, // 52: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	182, // 53: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	184, // 54: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	185, // 55: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	186, // 56: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
 	193, // 57: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
 	194, // 58: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
 	195, // 59: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
@@ -16577,7 +16627,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	72,  // 75: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
 	75,  // 76: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
 	77,  // 77: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	118, // 78: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	119, // 78: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
 	69,  // 79: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
 	67,  // 80: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
 	80,  // 81: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
@@ -16595,16 +16645,16 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	40,  // 93: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
 	36,  // 94: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
 	39,  // 95: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	172, // 96: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	175, // 97: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	182, // 98: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	173, // 96: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	176, // 97: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	183, // 98: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
 	201, // 99: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
 	202, // 100: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
 	203, // 101: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
 	204, // 102: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
 	205, // 103: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
 	206, // 104: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	186, // 105: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	187, // 105: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
 	206, // 106: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
 	206, // 107: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
 	16,  // 108: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
@@ -16714,8 +16764,8 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	211, // 212: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
 	218, // 213: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
 	89,  // 214: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	187, // 215: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	188, // 216: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	188, // 215: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	189, // 216: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
 	90,  // 217: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
 	212, // 218: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
 	92,  // 219: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
@@ -16750,189 +16800,190 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	113, // 248: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
 	111, // 249: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
 	111, // 250: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	189, // 251: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	190, // 252: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	190, // 251: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	117, // 252: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
 	191, // 253: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
 	191, // 254: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
 	206, // 255: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	124, // 256: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	122, // 257: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	121, // 258: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	120, // 259: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	119, // 260: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
-	123, // 261: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	192, // 262: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 263: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 264: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 265: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 266: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 267: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 268: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 269: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 270: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 271: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 272: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 273: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 274: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 275: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 276: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 277: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 278: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 279: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 280: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 281: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 282: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	22,  // 283: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 284: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 285: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	72,  // 286: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 287: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 288: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	82,  // 289: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 290: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	88,  // 291: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	112, // 292: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	118, // 293: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	116, // 294: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	108, // 295: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	108, // 296: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	94,  // 297: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 298: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	172, // 299: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	175, // 300: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 301: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 302: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 303: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
-	22,  // 304: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 305: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	182, // 306: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 307: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 308: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	22,  // 309: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
-	216, // 310: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	214, // 311: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	173, // 312: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	225, // 313: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	225, // 314: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	226, // 315: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
-	217, // 316: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	227, // 317: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 318: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 319: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	228, // 320: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	228, // 321: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 322: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	214, // 323: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 324: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
-	214, // 325: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
-	16,  // 326: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 327: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	225, // 328: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	206, // 329: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 330: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	225, // 331: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	227, // 332: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 333: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 334: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
-	225, // 335: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
-	209, // 336: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	191, // 337: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	118, // 338: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 339: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 340: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 341: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 342: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 343: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	73,  // 344: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	127, // 345: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 346: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 347: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 348: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 349: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 350: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 351: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 352: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 353: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 354: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	78,  // 355: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 356: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	68,  // 357: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	70,  // 358: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 359: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 360: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	81,  // 361: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 362: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	87,  // 363: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	110, // 364: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 365: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	117, // 366: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	115, // 367: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	106, // 368: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	107, // 369: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 370: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	105, // 371: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	171, // 372: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	174, // 373: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	176, // 374: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	177, // 375: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	179, // 376: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
-	178, // 377: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	180, // 378: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	181, // 379: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	183, // 380: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	184, // 381: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	185, // 382: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
-	125, // 383: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	129, // 384: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	130, // 385: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	131, // 386: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	132, // 387: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	133, // 388: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	134, // 389: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	128, // 390: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	135, // 391: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	136, // 392: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	137, // 393: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	138, // 394: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	139, // 395: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	140, // 396: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	141, // 397: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	142, // 398: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	143, // 399: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	144, // 400: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	145, // 401: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	146, // 402: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	147, // 403: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	148, // 404: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	149, // 405: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	150, // 406: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	151, // 407: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	152, // 408: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	153, // 409: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 410: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	154, // 411: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	155, // 412: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	156, // 413: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	157, // 414: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	158, // 415: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	159, // 416: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	160, // 417: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	161, // 418: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	162, // 419: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	163, // 420: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	164, // 421: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
-	165, // 422: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	166, // 423: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	167, // 424: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	168, // 425: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	169, // 426: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	170, // 427: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
-	126, // 428: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	384, // [384:429] is the sub-list for method output_type
-	339, // [339:384] is the sub-list for method input_type
-	339, // [339:339] is the sub-list for extension type_name
-	339, // [339:339] is the sub-list for extension extendee
-	0,   // [0:339] is the sub-list for field type_name
+	125, // 256: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	123, // 257: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	122, // 258: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	121, // 259: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	120, // 260: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	117, // 261: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
+	124, // 262: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	192, // 263: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 264: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 265: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 266: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 267: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 268: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 269: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 270: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 271: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 272: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 273: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 274: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 275: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 276: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 277: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 278: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 279: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 280: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 281: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 282: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 283: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 284: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 285: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 286: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	72,  // 287: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 288: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 289: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	82,  // 290: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 291: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 292: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	112, // 293: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	119, // 294: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	116, // 295: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	108, // 296: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	108, // 297: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 298: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 299: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	173, // 300: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	176, // 301: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 302: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 303: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 304: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
+	22,  // 305: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 306: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	183, // 307: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 308: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 309: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 310: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
+	216, // 311: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	214, // 312: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	174, // 313: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	225, // 314: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	225, // 315: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	226, // 316: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	217, // 317: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	227, // 318: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 319: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 320: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	228, // 321: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	228, // 322: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 323: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	214, // 324: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 325: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
+	214, // 326: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
+	16,  // 327: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 328: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	225, // 329: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	206, // 330: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 331: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	225, // 332: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	227, // 333: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 334: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 335: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
+	225, // 336: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
+	209, // 337: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	191, // 338: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	119, // 339: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 340: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 341: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 342: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 343: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 344: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 345: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	128, // 346: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 347: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 348: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 349: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 350: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 351: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 352: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 353: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 354: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 355: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	78,  // 356: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 357: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	68,  // 358: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	70,  // 359: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 360: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 361: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	81,  // 362: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 363: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 364: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	110, // 365: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 366: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	118, // 367: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	115, // 368: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	106, // 369: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	107, // 370: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 371: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	105, // 372: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	172, // 373: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	175, // 374: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	177, // 375: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	178, // 376: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	180, // 377: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
+	179, // 378: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	181, // 379: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	182, // 380: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	184, // 381: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	185, // 382: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	186, // 383: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
+	126, // 384: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	130, // 385: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	131, // 386: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	132, // 387: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	133, // 388: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	134, // 389: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	135, // 390: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	129, // 391: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	136, // 392: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	137, // 393: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	138, // 394: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	139, // 395: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	140, // 396: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	141, // 397: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	142, // 398: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	143, // 399: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	144, // 400: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	145, // 401: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	146, // 402: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	147, // 403: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	148, // 404: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	149, // 405: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	150, // 406: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	151, // 407: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	152, // 408: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	153, // 409: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	154, // 410: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 411: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	155, // 412: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	156, // 413: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	157, // 414: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	158, // 415: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	159, // 416: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	160, // 417: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	161, // 418: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	162, // 419: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	163, // 420: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	164, // 421: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	165, // 422: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
+	166, // 423: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	167, // 424: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	168, // 425: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	169, // 426: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	170, // 427: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	171, // 428: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
+	127, // 429: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	385, // [385:430] is the sub-list for method output_type
+	340, // [340:385] is the sub-list for method input_type
+	340, // [340:340] is the sub-list for extension type_name
+	340, // [340:340] is the sub-list for extension extendee
+	0,   // [0:340] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -17058,22 +17109,22 @@ func file_lockstep_v1_client_proto_init() {
 		(*WatchFrame_Unconfirmed)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[109].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[117].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[110].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[119].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[120].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Response)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[126].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[127].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[127].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[128].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}

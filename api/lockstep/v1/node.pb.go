@@ -614,7 +614,9 @@ type AbilitiesReply struct {
 	// The certificate that the node uses for new connections. Not set if its network has none.
 	Certificates *Certificates `protobuf:"bytes,2,opt,name=certificates,proto3" json:"certificates,omitempty"`
 	// Not set in the first seconds after a start.
-	Digests       *Digests `protobuf:"bytes,3,opt,name=digests,proto3" json:"digests,omitempty"`
+	Digests *Digests `protobuf:"bytes,3,opt,name=digests,proto3" json:"digests,omitempty"`
+	// The node has a problem that stops it from serving or persisting, whichever node leads.
+	Failing       bool `protobuf:"varint,4,opt,name=failing,proto3" json:"failing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -668,6 +670,13 @@ func (x *AbilitiesReply) GetDigests() *Digests {
 		return x.Digests
 	}
 	return nil
+}
+
+func (x *AbilitiesReply) GetFailing() bool {
+	if x != nil {
+		return x.Failing
+	}
+	return false
 }
 
 // Digests are the digests of a replica's recent states.
@@ -941,11 +950,12 @@ const file_lockstep_v1_node_proto_rawDesc = "" +
 	"\x10ReadIndexRequest\"&\n" +
 	"\x0eReadIndexReply\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x12\n" +
-	"\x10AbilitiesRequest\"\xaf\x01\n" +
+	"\x10AbilitiesRequest\"\xc9\x01\n" +
 	"\x0eAbilitiesReply\x12.\n" +
 	"\x13max_cluster_version\x18\x01 \x01(\rR\x11maxClusterVersion\x12=\n" +
 	"\fcertificates\x18\x02 \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\x12.\n" +
-	"\adigests\x18\x03 \x01(\v2\x14.lockstep.v1.DigestsR\adigests\"P\n" +
+	"\adigests\x18\x03 \x01(\v2\x14.lockstep.v1.DigestsR\adigests\x12\x18\n" +
+	"\afailing\x18\x04 \x01(\bR\afailing\"P\n" +
 	"\aDigests\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12-\n" +
 	"\adigests\x18\x02 \x03(\v2\x13.lockstep.v1.DigestR\adigests\"0\n" +

@@ -44,6 +44,8 @@ type Settings struct {
 	Raft   raftwire.Config
 	Disk   struct{ MinFree, SegmentSize Bytes }
 	Backup struct {
+		// Optional turns off the warning about a cluster without backups.
+		Optional bool
 		// Directory is empty if the node writes no backups by itself.
 		Directory string
 		Every     time.Duration

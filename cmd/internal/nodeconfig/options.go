@@ -90,6 +90,7 @@ func options(s *Settings) *pflag.FlagSet {
 		"existing directory to which this node writes backups of the cluster, preferably on another machine; empty: none")
 	f.Var((*duration)(&s.Backup.Every), "backup-every", "time between two backups")
 	f.Var((*count)(&s.Backup.Keep), "backup-keep", "number of this node's backups to keep; older ones are removed")
+	f.BoolVar(&s.Backup.Optional, "backup-optional", s.Backup.Optional, "do not warn if no node has a backup directory")
 	f.Var((*duration)(&s.Form.After), "form-after",
 		"before forming a new cluster, how long to look for nodes that have data of a cluster with this name")
 	f.Var((*timestamp)(&s.Form.IgnoreBefore), "form-ignore-before",

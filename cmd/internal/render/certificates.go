@@ -54,7 +54,7 @@ func validity(c *admin.Certificates) string {
 	return "until " + c.ValidUntil.Format(time.DateOnly)
 }
 
-// certificates prints the CAs if there are several, and the warnings.
+// certificates prints the CAs if there are several.
 func (p *page) certificates(c Cluster) {
 	if len(c.CAs) > 1 {
 		t := newTable("CA", "VALID UNTIL", "TRUSTED BY", "CERTIFICATES OF", "CLIENTS>")
@@ -62,15 +62,6 @@ func (p *page) certificates(c Cluster) {
 			t.add(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedBy, ","), strings.Join(a.Nodes, ","), number(a.Clients))
 		}
 		p.table(t)
-		p.printf("\n")
-	}
-	for _, warning := range c.Warnings {
-		p.printf("Warning: %s.\n", warning)
-	}
-	if slices.ContainsFunc(c.Warnings, func(w string) bool { return strings.Contains(w, "certificate") }) {
-		p.printf("To renew certificates: lockstepd certs --help\n")
-	}
-	if len(c.Warnings) > 0 {
 		p.printf("\n")
 	}
 }

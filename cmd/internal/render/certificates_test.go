@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"lockstep/api/health"
 	"lockstep/client/admin"
 )
 
@@ -22,9 +23,8 @@ func replacing() Cluster {
 		ValidUntil: today.AddDate(2, 0, 0), Issuer: replaced.ID, CAs: []admin.CA{old, replaced},
 	}
 	n2.Status.Certificates = &admin.Certificates{ValidUntil: today.AddDate(0, 0, 12), Issuer: old.ID, CAs: []admin.CA{old}}
-	c := NewCluster([]Node{n1, n2, n3}) // n3 runs an earlier version
-	c.Warnings = c.Expiries(today)
-	return c
+	n2.Status.Problems.Add(health.CertificateExpiring, "n2", "the certificate of node n2 expires in 12 days", "renew it")
+	return NewCluster([]Node{n1, n2, n3}) // n3 runs an earlier version
 }
 
 func TestCAsAreCombined(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/health"
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/inspect"
@@ -222,7 +223,7 @@ func TestGolden(t *testing.T) {
 			}
 			n2.Status.DiskFree = new(uint64(5 << 30))
 			c := NewCluster([]Node{n1, n2})
-			c.AllLimits, c.Warnings = true, c.HealthWarnings()
+			c.AllLimits = true
 			return WriteStatus(w, f, c)
 		}},
 		{"status_hidden", func(w io.Writer, f Format) error {
@@ -275,12 +276,14 @@ func TestGolden(t *testing.T) {
 		{"status_waits", func(w io.Writer, f Format) error {
 			wiped := node("n3", "follower", 0)
 			wiped.Status.ClusterID, wiped.Status.Waits = "", "n3 has an empty disk"
+			wiped.Status.Problems.Add(health.NotJoined, wiped.Node, wiped.Status.Waits, "")
 			return WriteStatus(w, f, NewCluster([]Node{node("n1", "leader", 98), node("n2", "follower", 98), wiped}))
 		}},
 		{"status_restored", func(w io.Writer, f Format) error {
 			first := node("n1", "follower", 98)
 			first.Status.Members = []client.Member{{Node: "n1", Voter: true}}
 			first.Status.Waits = "n1 has begun a new epoch, and serves as soon as 2 of its members have the data: start n2 and n3"
+			first.Status.Problems.Add(health.NotJoined, first.Node, first.Status.Waits, "")
 			return WriteStatus(w, f, NewCluster([]Node{first}))
 		}},
 		{"status_removed", func(w io.Writer, f Format) error {
@@ -291,6 +294,7 @@ func TestGolden(t *testing.T) {
 		{"status_not_formed", func(w io.Writer, f Format) error {
 			first := node("n1", "follower", 0)
 			first.Status.ClusterID, first.Status.Waits = "", "n1 waits for n2"
+			first.Status.Problems.Add(health.NotJoined, first.Node, first.Status.Waits, "")
 			return WriteStatus(w, f, NewCluster([]Node{first, down("n2")}))
 		}},
 		{"history", func(w io.Writer, f Format) error {

@@ -2,7 +2,6 @@ package render
 
 import (
 	"lockstep/client/admin"
-	"lockstep/internal/diagnosis"
 )
 
 // SplitBrain is a split brain, with the node that reports it.
@@ -21,16 +20,4 @@ func splitBrains(nodes []Node) (all []SplitBrain) {
 		}
 	}
 	return all
-}
-
-func (p *page) splitBrain(c Cluster) {
-	if len(c.SplitBrain) == 0 {
-		return
-	}
-	details, remedy := diagnosis.SplitBrain(c.message())
-	p.printf("\n")
-	for _, detail := range details {
-		p.printf("SPLIT BRAIN: %s.\n", detail)
-	}
-	p.printf("%s\n", remedy)
 }

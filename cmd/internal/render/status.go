@@ -3,9 +3,9 @@ package render
 import (
 	"cmp"
 	"io"
-	"slices"
 	"time"
 
+	"lockstep/api/health"
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/internal/diagnosis"
@@ -17,7 +17,7 @@ type Node struct {
 	Node    string        `json:"node"`
 	Address string        `json:"address"`
 	Status  *admin.Status `json:"status,omitempty"`
-	// Problem is why the node does not answer or does not participate in the cluster.
+	// Problem is why the node does not respond at its address.
 	Problem string `json:"problem,omitempty"`
 	// Unreachable is set if nothing answers at the node's address, not even with a rejection.
 	Unreachable bool `json:"-"`
@@ -31,9 +31,13 @@ type Node struct {
 
 // Cluster is the output of `lockstep status`.
 type Cluster struct {
-	Cluster   string `json:"cluster"`
-	ClusterID string `json:"cluster_id,omitempty"`
-	Epoch     uint64 `json:"epoch"`
+	// Health and Summary cover the whole federation if Federation is set. Problems never does.
+	Health    health.State    `json:"health"`
+	Summary   string          `json:"summary"`
+	Problems  health.Problems `json:"problems"`
+	Cluster   string          `json:"cluster"`
+	ClusterID string          `json:"cluster_id,omitempty"`
+	Epoch     uint64          `json:"epoch"`
 	// Quorum reports whether a leader is serving and reached a quorum within the last seconds.
 	Quorum bool   `json:"quorum"`
 	Leader string `json:"leader,omitempty"`
@@ -42,8 +46,6 @@ type Cluster struct {
 	CAs []CA `json:"cas,omitempty"`
 	// SplitBrain is empty unless a node sees a split brain.
 	SplitBrain []SplitBrain `json:"split_brain,omitempty"`
-	// Warnings says what needs an operator soon: certificates that expire, disks that get full, and the like.
-	Warnings []string `json:"warnings,omitempty"`
 	// Federation is nil unless the other clusters of a federation were asked. Problem says why such a cluster has not answered.
 	Federation *Federation `json:"federation,omitempty"`
 	Problem    string      `json:"problem,omitempty"`
@@ -55,7 +57,7 @@ type Cluster struct {
 func NewCluster(nodes []Node) Cluster {
 	c := Cluster{Nodes: nodes, SplitBrain: splitBrains(nodes)}
 	var furthest uint64
-	for i, n := range nodes {
+	for _, n := range nodes {
 		if n.Status == nil {
 			continue
 		}
@@ -64,13 +66,10 @@ func NewCluster(nodes []Node) Cluster {
 			c.Cluster, c.Epoch = n.Status.Cluster, n.Status.Epoch
 		}
 		c.ClusterID = cmp.Or(c.ClusterID, n.Status.ClusterID)
-		if n.Status.Waits != "" {
-			nodes[i].Problem = n.Status.Waits
-		}
 	}
 	c.Leader = diagnosis.Leader(c.message())
 	c.Quorum = c.Leader != ""
-	members, replicas := make(map[string]bool), make(map[string]bool)
+	replicas := make(map[string]bool)
 	for i, n := range nodes {
 		if n.Status == nil {
 			continue
@@ -78,17 +77,15 @@ func NewCluster(nodes []Node) Cluster {
 		nodes[i].Lag = furthest - indexOf(n.Status)
 		if nodes[i].Lag == 0 {
 			for _, m := range n.Status.Members {
-				members[m.Node], replicas[m.Node] = true, !m.Voter
+				replicas[m.Node] = !m.Voter
 			}
 		}
 	}
 	for i, n := range nodes {
 		nodes[i].Replica = replicas[n.Node]
-		if c.Quorum && members[c.Leader] && n.Status != nil && !members[n.Node] { // it may never learn of its removal
-			nodes[i].Problem = cmp.Or(n.Problem, n.Node+" is no longer a member of the cluster, but is still running: stop it")
-		}
 	}
 	c.CAs = cas(nodes)
+	c.Diagnose()
 	return c
 }
 
@@ -113,6 +110,14 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	if c.Federation != nil {
 		return writeFederation(w, c)
 	}
+	var p page
+	p.headline(c.Health, c.Summary, c.Problems)
+	if c.Problem != "" {
+		p.printf("Error: %s\n", c.Problem)
+	}
+	if len(c.Nodes) == 0 {
+		return p.print(w)
+	}
 	t := newTable("NODE", "ADDRESS", "ROLE", "TERM>", "POSITION>", "LAG>", "SNAPSHOT>", "UP>", "CERTIFICATE", "VERSION")
 	var leader *admin.Status
 	for _, n := range c.Nodes {
@@ -134,13 +139,10 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		t.add(n.Node, n.Address, role, number(s.Term), s.Position.String(), number(n.Lag),
 			number(s.SnapshotIndex), span(s.Uptime), validity(s.Certificates), s.Version)
 	}
-	var p page
+	p.printf("\n")
 	p.table(t)
 	p.printf("\n")
 	for _, n := range c.Nodes {
-		if problem := onlyIf(n.Status == nil, n.Node+": ") + n.Problem; problem != "" {
-			p.printf("%s\n", problem)
-		}
 		if n.Status != nil && n.Status.Backups != nil {
 			p.printf("%s\n", backupState(n.Node, n.Status.Backups, time.Now()))
 		}
@@ -148,30 +150,13 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	p.capacity(c)
 	p.certificates(c)
 	switch {
-	case leader != nil && leader.CountsHidden:
-		p.printf("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. "+
-			"Counts are shown only to clients that may read everything.\n",
-			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
-	case leader != nil:
-		p.printf("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
-			c.Cluster, c.ClusterID, c.Epoch, c.Leader, counted(leader.Sessions, "session")+andLeases(", ", leader.Leases),
-			counted(leader.Locks, "lock"), counted(leader.Waiters, "waiter"), leader.LastToken)
-	case c.Quorum:
-		p.printf("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. This machine reaches it only through another node.\n",
-			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
-	case slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }):
-		p.printf("Some nodes speak another version of the protocol. They may serve clients of their own version. Run the same version\n" +
-			"on all nodes and clients. See \"Upgrading\" in docs/run.md.\n")
-	case !slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Status != nil }):
-		p.printf("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n" +
-			"--endpoints or --data.\n")
+	case leader == nil:
+	case leader.CountsHidden:
+		p.printf("Cluster %s with ID %s, epoch %d. Counts are shown only to clients that may read everything.\n", c.Cluster, c.ClusterID, c.Epoch)
 	default:
-		what, remedy := diagnosis.Outage(c.message())
-		p.printf("%s\n%s\n", what, remedy)
+		p.printf("Cluster %s with ID %s, epoch %d: %s, %s, %s, last token %v.\n",
+			c.Cluster, c.ClusterID, c.Epoch, counted(leader.Sessions, "session")+andLeases(", ", leader.Leases),
+			counted(leader.Locks, "lock"), counted(leader.Waiters, "waiter"), leader.LastToken)
 	}
-	if leader != nil && leader.Unconfirmed {
-		p.printf("It SERVES NO PATH until its routes are confirmed: see `lockstep routes`.\n")
-	}
-	p.splitBrain(c)
 	return p.print(w)
 }

@@ -1,17 +1,19 @@
 package render
 
 import (
+	"fmt"
 	"io"
-	"slices"
+	"strings"
 
-	"lockstep/client/admin"
+	"lockstep/api/health"
+	"lockstep/internal/diagnosis"
 )
 
 // Federation is what `lockstep status` adds for a cluster that belongs to one.
 type Federation struct {
 	Name     string          `json:"name"`
 	Others   []Cluster       `json:"others"`
-	Findings []admin.Finding `json:"findings"`
+	Problems health.Problems `json:"problems"`
 }
 
 // All returns the cluster and the others of its federation.
@@ -22,43 +24,44 @@ func (c *Cluster) All() []Cluster {
 	return append([]Cluster{*c}, c.Federation.Others...)
 }
 
-// Available reports whether all clusters have a quorum, and all paths an owner.
-func (c *Cluster) Available() bool {
-	return !slices.ContainsFunc(c.All(), func(c Cluster) bool { return !c.Quorum }) &&
-		(c.Federation == nil || !critical(c.Federation.Findings))
-}
-
-// CheckOptions adds a finding for each node of a federation that lacks its option. c.Federation must be set.
-func (c *Cluster) CheckOptions() {
-	f := c.Federation
+// SetFederation adds the other clusters, and extends the health to the whole federation.
+func (c *Cluster) SetFederation(f *Federation) {
+	c.Federation = f
+	var states []string
+	var all health.Problems
 	for _, cluster := range c.All() {
+		if cluster.Problems.Has(health.ClusterRemoved) { // no path depends on it
+			states = append(states, cluster.Cluster+" was removed")
+			continue
+		}
+		states = append(states, cluster.Cluster+" is "+string(cluster.Health))
+		all = append(all, cluster.Problems...)
 		for _, n := range cluster.Nodes {
 			if f.Name != "" && n.Status != nil && n.Status.Federation != f.Name {
-				f.Findings = append(f.Findings, admin.Finding{
-					What:   "Node " + n.Node + " lacks the option `federation: " + f.Name + "`. If its cluster lost its data, it would serve all paths.",
-					Remedy: "Set the option, and restart the node.",
-				})
+				f.Problems.Add(health.FederationMismatch, n.Node,
+					"node "+n.Node+" lacks the option `federation: "+f.Name+"`, so its cluster would serve all paths after losing its data",
+					"set the option, and restart the node")
 			}
 		}
+	}
+	f.Problems = nonNil(f.Problems)
+	f.Problems.Sort()
+	c.Health = append(all, f.Problems...).State()
+	c.Summary = fmt.Sprintf("federation %s has %s (%s)", f.Name, counted(len(states), "cluster"), strings.Join(states, ", "))
+	if f.Problems.State() == health.Down {
+		c.Summary = f.Problems[0].Message
 	}
 }
 
 func writeFederation(w io.Writer, c Cluster) error {
 	var p page
+	p.headline(c.Health, c.Summary, c.Federation.Problems)
 	for _, cluster := range c.All() {
 		cluster.Federation = nil
 		cluster.AllLimits = c.AllLimits
-		p.printf("# Cluster %s\n", cluster.Cluster)
-		if cluster.Problem != "" {
-			p.printf("NO ANSWER: %s\n", cluster.Problem)
-		} else {
-			_ = WriteStatus(&p, Table, cluster) // a page never fails
-		}
-		p.printf("\n")
-	}
-	p.findings(c.Federation.Findings)
-	if c.Available() {
-		p.printf("Federation %s has %s, and each range has an owner.\n", c.Federation.Name, counted(len(c.All()), "cluster"))
+		cluster.Health, cluster.Summary = cluster.Problems.State(), diagnosis.Summary(cluster.message(), cluster.Problems)
+		p.printf("\n# Cluster %s\n", cluster.Cluster)
+		_ = WriteStatus(&p, Table, cluster) // a page never fails
 	}
 	return p.print(w)
 }

@@ -120,12 +120,12 @@ function Critical() {
   return (
     <>
       {members.map(({ name, status }) => {
-        const critical = !status.failure && status.data?.findings?.find((f) => f.critical);
+        const critical = !status.failure && status.data?.problems?.find((p) => p.severity === "critical");
         return (
           critical && (
             <Notice key={name} tone="bad">
               {members.length > 1 && <strong>Cluster {name}: </strong>}
-              {sentence(critical.what)} <a href={address("cluster")}>What to do</a>
+              {sentence(critical.message)} <a href={address("cluster")}>What to do</a>
             </Notice>
           )
         );

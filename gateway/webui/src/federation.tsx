@@ -79,9 +79,13 @@ function Monitor({ api, onReport }: { api: Api; onReport: (report: Report) => vo
 export function Health({ status: { data, failure } }: { status: Status }) {
   if (failure) return <Badge tone="bad">no answer</Badge>;
   if (!data) return <Badge>connecting</Badge>;
-  if (!data.leader) return <Badge tone="bad">no quorum</Badge>;
-  if (!data.findings) return <Badge tone="good">nodes healthy</Badge>;
-  return <Badge tone={data.findings[0].critical ? "bad" : "warn"}>{counted(data.findings.length, "problem")}</Badge>;
+  const warnings = data.health === "OK" && data.problems?.length;
+  return <Badge tone={healthTone(data.health)}>{warnings ? `OK, ${counted(warnings, "warning")}` : data.health}</Badge>;
+}
+
+export function healthTone(health?: string) {
+  if (health === "OK") return "good";
+  return health === "DEGRADED" ? "warn" : "bad";
 }
 
 /** EachCluster shows its children for each cluster that the page reaches, or for the one that the address names. */

@@ -12,7 +12,7 @@ test("without a quorum the page says that it is stale, and it recovers from rest
     rig.signal("SIGSTOP", "n1", "n2");
     await shows(events, /interrupted/, ".totals");
     const page = await rig.open(await rig.start("lockstep", "ui").printed(/(http:\S+)/));
-    await shows(page, /no quorum/, ".health");
+    await shows(page, /DOWN/, ".health");
     await page.getByRole("link", { name: "What to do" }).click();
     await shows(page, /n1 no answer .* n2 no answer .* n3 .* Disk/, ".nodes");
     await visit(page, page.url().replace("cluster", "lock?path=/deploy"));

@@ -22,7 +22,7 @@ test("the page covers all clusters, and follows a move", () =>
       await shows(page, /Cluster b/);
     }
     await page.getByRole("link", { name: "Routes" }).click();
-    await shows(page, /a nodes healthy \/ \(all.* b nodes healthy \/orders/);
+    await shows(page, /a OK \/ \(all.* b OK \/orders/);
     await visit(page, `${base}locks`);
     await shows(page, /Cluster a .* \/deploy ci-7 .* Cluster b .* \/orders\/42 shop/);
     await page.getByRole("link", { name: "shop" }).click();

@@ -42,7 +42,7 @@ await Rig.run(async (rig) => {
   await photograph("large", roots.at(-1).path);
 
   rig.signal("SIGSTOP", "n1", "n2");
-  await shows(await rig.open(rig.url), /no quorum/, ".health");
+  await shows(await rig.open(rig.url), /DOWN/, ".health");
   await photograph("outage", roots[0].path);
 });
 console.table(times);

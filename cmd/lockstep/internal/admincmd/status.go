@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/api/health"
 	"lockstep/client"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
@@ -23,31 +24,29 @@ func statusCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "status",
 		SuggestFor: []string{"nodes", "leader", "health"},
-		Short:      "Show every node, the leader, and whether there is a quorum",
-		Long: `Asks every node of the cluster for its status. LAG is how many log entries a node is behind the
-most advanced one. The exit code is 69 if no leader has a quorum. A node that is slow or far away
-has four fifths of --timeout to answer. If it cannot be reached from here, as behind a proxy, the
-node at the endpoint asks it.
+		Short:      "Show the health of the cluster and its nodes",
+		Long: `Asks every node for its status. The first line is one of:
 
-The exit code is 70 if a node sees a split brain: a replica whose state differs, a copied disk, or
-a rival cluster of the same name. "Split brain" in docs/repair.md says what to do.
+  OK        all nodes are serving; there may be warnings
+  DEGRADED  the cluster is serving, but some node is not
+  DOWN      locks are unavailable (exit code 69), or unsafe after a split brain (70)
 
-With --wait, the command returns when every member has joined and is up to date: after a start or a
-restore, and between two restarts. The exit code is 69 if that takes too long.
+Each problem follows, with advice. "Health" in docs/run.md lists them. In a federation, the status
+covers all clusters.
 
-It warns about certificates that expire within 30 days. While a certificate authority is being
-replaced, it shows which nodes trust which CA, and whose certificates are still old. It also
-warns when a disk has less than 1 GB left, when the audit log has lost records, and when nodes are
-too far apart for their timeouts, fall behind, or run different versions.
+With --wait, the command returns when every member of one cluster has joined, is up to date and has
+no error. Use it after a start or a restore, and between two restarts. It ignores warnings, and
+does not wait for "lockstep routes" to activate the cluster. The exit code is 69 on a timeout.
 
-It warns when a limit or quota is 80% used. --capacity lists all of them, and shows operators the
-largest user of each. See "Capacity" in docs/reference.md.
+LAG is how many log entries a node is behind the most advanced one. A node has four fifths of
+--timeout to respond. If it is unreachable from here, as behind a proxy, the node at the endpoint
+asks it. During a CA rotation, a second table shows which nodes trust and use each CA.
 
-If several clusters divide the paths, it covers all of them, except with --wait.`,
+--capacity lists all limits and quotas, and shows operators the largest user of each.`,
 		Example: `  lockstep status
   lockstep status --capacity
   lockstep status --wait 1m && systemctl restart lockstepd
-  lockstep status -o json | jq -e .quorum`,
+  lockstep status -o json | jq -r .health`,
 		Args: cli.ExactArgs(),
 	}
 	format := render.OutputFlag(cmd)
@@ -78,24 +77,24 @@ If several clusters divide the paths, it covers all of them, except with --wait.
 			}
 			explainMoves(ctx, c, &cluster)
 			asking.Wait()
+			explainUnreachable(conn, cluster.Nodes)
+			var local health.Problems
+			if own, _ := cli.CheckCertificate(conn.Locate(), time.Now()); own.Warning != "" {
+				local.Add(health.CertificateExpiring, "", own.Warning, "renew it with `lockstepd certs renew`, or at the CA that issued it")
+			}
+			cluster.Diagnose(local...)
 			if federation != nil {
 				cluster.Cluster = c.Home().Name() // also if no node answers
-				cluster.Federation = federation
-				cluster.CheckOptions()
-			}
-			explainUnreachable(conn, cluster.Nodes)
-			cluster.Warnings = append(cluster.HealthWarnings(), cluster.Expiries(time.Now())...)
-			if own, _ := cli.CheckCertificate(conn.Locate(), time.Now()); own.Warning != "" {
-				cluster.Warnings = append(cluster.Warnings, own.Warning)
+				cluster.SetFederation(federation)
 			}
 			cluster.AllLimits = *allLimits
 			if err := render.WriteStatus(out.Stdout, *format, cluster); err != nil {
 				return err
 			}
-			if slices.ContainsFunc(cluster.All(), func(c render.Cluster) bool { return len(c.SplitBrain) > 0 }) {
+			if slices.ContainsFunc(cluster.All(), func(c render.Cluster) bool { return c.Problems.Has(health.SplitBrain) }) {
 				return cli.ExitError(cli.ExitSplitBrain)
 			}
-			if !cluster.Available() {
+			if cluster.Problems.Has(health.NoQuorum) || *wait == 0 && cluster.Health == health.Down {
 				return cli.ExitError(cli.ExitUnavailable)
 			}
 			if len(missing) > 0 {
@@ -103,13 +102,16 @@ If several clusters divide the paths, it covers all of them, except with --wait.
 			}
 			return nil
 		})
-		if errors.Is(err, client.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
-			return fmt.Errorf("%w: %w", cli.ErrNoStatus, err)
+		if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonVersion) || errors.Is(err, context.DeadlineExceeded) {
+			return errors.Join(fmt.Errorf("%w: %w", cli.ErrNoStatus, err), render.WriteStatus(out.Stdout, *format, unreachableCluster()))
 		}
 		return err
 	}
 	return cmd
 }
+
+// unreachableCluster returns the status of a cluster that accepts no connection.
+func unreachableCluster() render.Cluster { return render.NewCluster([]render.Node{}) }
 
 // explainMoves marks unreachable nodes that are still connected to the leader, for example from a new address. The leader
 // itself may be unreachable from here, and answer through another node.

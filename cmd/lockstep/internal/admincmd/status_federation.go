@@ -3,11 +3,12 @@ package admincmd
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"lockstep/api/health"
 	"lockstep/client"
-	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
@@ -16,10 +17,10 @@ import (
 
 // federationStatus asks the other clusters of c's federation. timeout bounds the wait for each node.
 func federationStatus(ctx context.Context, c *client.Client, timeout time.Duration) *render.Federation {
-	f := &render.Federation{Others: []render.Cluster{}, Findings: []admin.Finding{}}
+	f := &render.Federation{Others: []render.Cluster{}}
 	clusters, err := c.Clusters(ctx)
 	if err != nil {
-		f.Findings = append(f.Findings, unknownRoutes(err))
+		f.Problems = unknownRoutes(err)
 		return f
 	}
 	var asking sync.WaitGroup
@@ -28,9 +29,16 @@ func federationStatus(ctx context.Context, c *client.Client, timeout time.Durati
 		defer o.Close()
 		routes, err := describeRoutes(ctx, o, "/")
 		if err != nil {
-			routes.Findings = []admin.Finding{unknownRoutes(err)}
+			f.Problems = unknownRoutes(err)
 		}
-		f.Name, f.Findings = routes.Federation, routes.Findings
+		f.Name = routes.Federation
+		for _, found := range routes.Findings {
+			code := health.FederationMismatch
+			if found.Critical {
+				code = health.RoutesBroken
+			}
+			f.Problems.Add(code, "", strings.TrimSuffix(found.What, "."), strings.TrimSuffix(found.Remedy, "."))
+		}
 	})
 	others := slices.DeleteFunc(clusters, func(other *client.Cluster) bool { return other.Name() == c.Home().Name() })
 	f.Others = make([]render.Cluster, len(others))
@@ -41,20 +49,20 @@ func federationStatus(ctx context.Context, c *client.Client, timeout time.Durati
 	return f
 }
 
-func unknownRoutes(err error) admin.Finding {
-	return admin.Finding{
-		Critical: true, What: "The routes are unknown: " + cli.Message(err) + ".",
-		Remedy: "Ask another cluster: `lockstep routes --cluster NAME`.",
-	}
+func unknownRoutes(err error) (all health.Problems) {
+	all.Add(health.RoutesBroken, "", "the routes are unknown: "+cli.Message(err), "ask another cluster: `lockstep routes --endpoints ADDRESS`")
+	return all
 }
 
 func otherStatus(ctx context.Context, c *client.Cluster, timeout time.Duration) render.Cluster {
 	if err := multiread.Connect(ctx, c); err != nil {
-		return render.Cluster{Cluster: c.Name(), Nodes: []render.Node{}, Problem: cli.Message(err)}
+		cluster := unreachableCluster()
+		cluster.Cluster, cluster.Problem = c.Name(), cli.Message(err)
+		return cluster
 	}
 	cluster := render.NewCluster(multiread.NodesWithin(ctx, c, timeout))
 	cluster.Cluster = c.Name()
 	explainMoves(ctx, c, &cluster)
-	cluster.Warnings = append(cluster.HealthWarnings(), cluster.Expiries(time.Now())...)
+	cluster.Diagnose()
 	return cluster
 }

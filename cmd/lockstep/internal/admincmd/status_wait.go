@@ -13,7 +13,7 @@ import (
 )
 
 // errNotReady is returned by status if --wait expires.
-var errNotReady error = &cli.Error{Text: "not all members have joined and are up to date", Code: cli.ExitUnavailable}
+var errNotReady error = &cli.Error{Text: "not all members are healthy and up to date", Code: cli.ExitUnavailable}
 
 // awaitReady waits at most within until every member has joined and reached the log position of the first poll. It returns
 // the last status and the members that are not ready, or an error if the nodes reject this client. timeout bounds the wait
@@ -35,7 +35,7 @@ func awaitReady(
 			if goal == (client.Position{}) {
 				goal = cluster.Position()
 			}
-			missing = laggingNodes(cluster, goal)
+			missing = unreadyNodes(cluster, goal)
 			if cluster.Quorum && len(missing) == 0 {
 				return cluster, nil, nil
 			}
@@ -77,10 +77,10 @@ func absentMembers(members []admin.MemberInfo) (names []string) {
 	return names
 }
 
-// laggingNodes returns the nodes that have not joined yet, or have not reached the position goal.
-func laggingNodes(cluster render.Cluster, goal client.Position) (names []string) {
+// unreadyNodes returns the nodes that are failing, or have not reached the position goal.
+func unreadyNodes(cluster render.Cluster, goal client.Position) (names []string) {
 	for _, n := range cluster.Nodes {
-		if n.Status == nil || n.Status.Waits != "" || n.Status.Position.Compare(goal) < 0 {
+		if n.Status == nil || len(cluster.Problems.Failures(n.Node)) > 0 || n.Status.Position.Compare(goal) < 0 {
 			names = append(names, n.Node)
 		}
 	}

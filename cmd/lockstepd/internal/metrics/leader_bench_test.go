@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"lockstep/api/capacity"
+	"lockstep/api/health"
 	"lockstep/engine"
 	"lockstep/nodes"
 	"lockstep/nodes/group/replica"
@@ -39,7 +40,7 @@ func BenchmarkScrape(b *testing.B) {
 			&replica.Applied{Outcome: engine.Outcome{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
 	}
 	m.Attach(Deps{
-		Stats: func() nodes.Stats { return nodes.Stats{} }, Ready: func() error { return nil },
+		Stats: func() nodes.Stats { return nodes.Stats{} }, Problems: func() health.Problems { return nil },
 		Lag: func() serve.Lag { return serve.Lag{} }, RejectedCertificates: func() uint64 { return 0 },
 		Blocked: func() serve.Blocked { return serve.Blocked{} }, Capacity: func() capacity.Report { return nil },
 		DiskFree: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },

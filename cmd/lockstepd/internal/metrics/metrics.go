@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"lockstep/api/capacity"
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
 	"lockstep/nodes/serve"
@@ -32,9 +33,9 @@ type Certificate struct {
 // Deps holds what Metrics reads when it is scraped. All fields are required.
 type Deps struct {
 	Node, Cluster, Version string
-	// Stats returns the node's counters. Ready returns nil while the node can serve clients.
-	Stats func() nodes.Stats
-	Ready func() error
+	// Stats returns the node's counters, and Problems its health.
+	Stats    func() nodes.Stats
+	Problems func() health.Problems
 	// Capacity returns the usage of all limits.
 	Capacity func() capacity.Report
 	// Blocked returns the waits and the grants in their way.

@@ -32,7 +32,7 @@ import (
 func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
 	m.Attach(Deps{
-		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Ready: node.Ready, Lag: node.Lag, Blocked: node.Blocked,
+		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.Problems, Lag: node.Lag, Blocked: node.Blocked,
 		Capacity:             node.Capacity,
 		RejectedCertificates: func() uint64 { return 7 },
 		DiskFree:             func() (uint64, error) { return 4 << 30, nil },
@@ -162,7 +162,7 @@ func TestScrapeWithoutDisk(t *testing.T) {
 		c.Leader()
 		m := New()
 		m.Attach(Deps{
-			Stats: c.Node("n1").Stats, Ready: c.Node("n1").Ready, Certificates: func() []Certificate { return nil },
+			Stats: c.Node("n1").Stats, Problems: c.Node("n1").Problems, Certificates: func() []Certificate { return nil },
 			Lag: c.Node("n1").Lag, Blocked: c.Node("n1").Blocked, RejectedCertificates: func() uint64 { return 0 },
 			DiskFree: func() (uint64, error) { return 0, errors.New("broken") }, Capacity: c.Node("n1").Capacity,
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/api/capacity"
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
 	"lockstep/nodes/serve"
@@ -19,7 +20,7 @@ import (
 type reading struct {
 	deps     Deps
 	stats    nodes.Stats
-	ready    bool
+	problems health.Problems
 	lag      serve.Lag
 	capacity capacity.Report
 	// waits and grants have the oldest ones by namespace.
@@ -44,7 +45,11 @@ func (r *reading) report(metric declare) {
 	counter := func(name, help string, value float64) { metric(name, Counter, help)(value) }
 	s := &r.stats
 	gauge("lockstep_leader", "1 while this node serves as leader, else 0", number(s.Serving))
-	gauge("lockstep_ready", "1 while this node can serve clients, else 0; like `/readyz`", number(r.ready))
+	gauge("lockstep_ready", "1 while this node can serve clients, else 0; like `/readyz`", number(len(r.problems.Failures(r.deps.Node)) == 0))
+	problem := metric("lockstep_problem", Gauge, "1 while this node reports the [problem](run.md#health), else 0", "code", "severity")
+	for _, code := range health.NodeCodes() {
+		problem(number(r.problems.Has(code)), string(code), string(code.Severity()))
+	}
 	gauge("lockstep_raft_term", "current Raft term; it rises with each election", float64(s.Raft.Term))
 	gauge("lockstep_raft_commit_index", "index of the last log entry that this node knows to be committed", float64(s.Raft.CommitIndex))
 	gauge("lockstep_raft_applied_index", "index of the last log entry that this node has applied", float64(s.Index))
@@ -185,7 +190,7 @@ func (s *snapshot) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (s *snapshot) Collect(to chan<- prometheus.Metric) {
 	deps := s.metrics.deps
-	r := reading{deps: deps, lag: deps.Lag(), stats: deps.Stats(), ready: deps.Ready() == nil, capacity: deps.Capacity()}
+	r := reading{deps: deps, lag: deps.Lag(), stats: deps.Stats(), problems: deps.Problems(), capacity: deps.Capacity()}
 	blocked, labels := deps.Blocked(), s.metrics.led.labels
 	r.waits, r.grants = labels.oldest(blocked.Waits, s.metrics.ignore), labels.oldest(blocked.Grants, s.metrics.ignore)
 	r.failedLogins = map[string]uint64{"tls": deps.RejectedCertificates()}

@@ -1,4 +1,4 @@
-import { EachCluster, useMember, useMembers } from "../federation";
+import { EachCluster, healthTone, useMember, useMembers } from "../federation";
 import { command, count, counted, dateAndTime, day, duration, ms, second, sentence, size, timeOfDay } from "../format";
 import { Badge, Command, Heading, Notice, withCode } from "../parts";
 import type * as v1 from "../v1";
@@ -30,15 +30,18 @@ function Nodes() {
         </Notice>
       )}
       {!data && !failure && <p class="loading">Loading…</p>}
-      {data && !data.findings && !failure && (
-        <Notice tone="good">
-          <strong>All is well.</strong> {data.leader} leads with a quorum.
+      {data && !failure && data.health !== "DOWN" && (
+        <Notice tone={healthTone(data.health)}>
+          <strong>{data.health}:</strong> {data.summary}
         </Notice>
       )}
-      {data?.findings?.map((f) => (
-        <Notice tone={f.critical ? "bad" : "warn"}>
-          <strong>{sentence(f.what)}</strong>
-          <p>{withCode(sentence(f.remedy))}</p>
+      {data?.problems?.map((p) => (
+        <Notice tone={p.severity === "warning" ? "warn" : "bad"}>
+          <strong>
+            {p.severity === "critical" && "DOWN: "}
+            {withCode(sentence(p.message))}
+          </strong>
+          {p.advice && <p>{withCode(sentence(p.advice))}</p>}
         </Notice>
       ))}
       {data && (
@@ -48,7 +51,12 @@ function Nodes() {
       )}
       <div class="nodes">
         {data?.nodes?.map((node) => (
-          <Node key={node.member?.node} node={node} leader={data.leader} />
+          <Node
+            key={node.member?.node}
+            node={node}
+            leader={data.leader}
+            failure={data.problems?.find((p) => p.node === node.member?.node && p.severity !== "warning")}
+          />
         ))}
       </div>
     </>
@@ -58,12 +66,13 @@ function Nodes() {
 interface NodeProps {
   node: v1.Cluster_NodeJson;
   leader?: string;
+  failure?: v1.HealthProblemJson;
 }
 
-const Node = ({ node, leader }: NodeProps) => (
+const Node = ({ node, leader, failure }: NodeProps) => (
   <article class="card">
     <p class="title">
-      {node.member?.node} <Role node={node} leader={leader} />
+      {node.member?.node} <Role node={node} leader={leader} failure={failure} />
     </p>
     <p class="muted">{node.member?.address}</p>
     {node.problem && <p>{withCode(sentence(node.problem))}</p>}
@@ -83,10 +92,11 @@ const Node = ({ node, leader }: NodeProps) => (
   </article>
 );
 
-function Role({ node: { member, status, problem }, leader }: NodeProps) {
+function Role({ node: { member, status }, leader, failure }: NodeProps) {
   if (!status) return <Badge tone="bad">no answer</Badge>;
+  if (failure) return <Badge tone="bad">{failure.code?.replaceAll("_", " ")}</Badge>;
   if (member?.node === leader) return <Badge tone="good">leader</Badge>;
-  if (problem || status.role !== "follower") return <Badge tone="warn">{status.role ?? "waiting"}</Badge>;
+  if (status.role !== "follower") return <Badge tone="warn">{status.role ?? "waiting"}</Badge>;
   return <Badge>{member?.voter ? "follower" : "replica"}</Badge>;
 }
 

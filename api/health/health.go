@@ -1,0 +1,128 @@
+// Package health defines the problems that a node or cluster can have. Probes, `lockstep status`,
+// the web UI and metrics all present one list of them; this package detects none itself.
+package health
+
+import (
+	"cmp"
+	"slices"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// Severity determines which checks a problem fails.
+type Severity string
+
+const (
+	// Warning needs attention, but never fails a probe.
+	Warning Severity = "warning"
+	// Error means that a node cannot serve or persist. It fails the node's readiness probe, and
+	// safety checks do not count on the node's vote.
+	Error Severity = "error"
+	// Fatal is an Error that requires a restart, so it also fails the liveness probe.
+	Fatal Severity = "fatal"
+	// Critical means that the cluster's locks are unavailable or unsafe. It fails no probe by itself,
+	// because operators and redirected clients must still reach the nodes.
+	Critical Severity = "critical"
+)
+
+// Problem is a condition that needs an operator's attention.
+type Problem struct {
+	Code     Code     `json:"code"`
+	Severity Severity `json:"severity"`
+	// Node is empty if the problem affects the whole cluster.
+	Node string `json:"node,omitempty"`
+	// Message describes the problem, and Advice the next step. Their wording may change. Advice is
+	// empty if Message includes it.
+	Message string `json:"message"`
+	Advice  string `json:"advice,omitempty"`
+}
+
+// String returns the message and the advice in one line.
+func (p Problem) String() string {
+	if p.Advice == "" {
+		return p.Message
+	}
+	return p.Message + "; " + p.Advice
+}
+
+// Problems is a list of problems.
+type Problems []Problem
+
+// Add appends a problem with the severity of its code.
+func (all *Problems) Add(code Code, node, message, advice string) {
+	*all = append(*all, Problem{Code: code, Severity: code.Severity(), Node: node, Message: message, Advice: advice})
+}
+
+func (all Problems) filter(keep func(Problem) bool) Problems {
+	return slices.DeleteFunc(slices.Clone(all), func(p Problem) bool { return !keep(p) })
+}
+
+// Has reports whether the list contains a code.
+func (all Problems) Has(code Code) bool {
+	return slices.ContainsFunc(all, func(p Problem) bool { return p.Code == code })
+}
+
+// Without returns the problems that have none of the codes.
+func (all Problems) Without(codes ...Code) Problems {
+	return all.filter(func(p Problem) bool { return !slices.Contains(codes, p.Code) })
+}
+
+// WithSeverity returns the problems of one severity.
+func (all Problems) WithSeverity(s Severity) Problems {
+	return all.filter(func(p Problem) bool { return p.Severity == s })
+}
+
+// Failures returns the problems that stop a node from serving or persisting.
+func (all Problems) Failures(node string) Problems {
+	return all.filter(func(p Problem) bool { return p.Node == node && (p.Severity == Error || p.Severity == Fatal) })
+}
+
+// Sort moves the most severe problems to the front.
+func (all Problems) Sort() {
+	order := []Severity{Critical, Fatal, Error, Warning}
+	slices.SortStableFunc(all, func(a, b Problem) int {
+		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
+	})
+}
+
+// State summarizes a list of problems.
+type State string
+
+const (
+	// OK means that there are at most warnings.
+	OK State = "OK"
+	// Degraded means that the cluster is serving, but some node is not.
+	Degraded State = "DEGRADED"
+	// Down means that locks are unavailable or unsafe.
+	Down State = "DOWN"
+)
+
+// State returns the state of a cluster with these problems.
+func (all Problems) State() State {
+	switch {
+	case len(all.WithSeverity(Critical)) > 0:
+		return Down
+	case len(all.WithSeverity(Warning)) < len(all):
+		return Degraded
+	default:
+		return OK
+	}
+}
+
+// Proto converts the list to protobuf messages.
+func (all Problems) Proto() (messages []*lockstepv1.HealthProblem) {
+	for _, p := range all {
+		messages = append(messages, &lockstepv1.HealthProblem{
+			Code: string(p.Code), Severity: string(p.Severity), Node: p.Node, Message: p.Message, Advice: p.Advice,
+		})
+	}
+	return messages
+}
+
+// FromProto is the inverse of [Problems.Proto]. It preserves the codes of newer versions.
+func FromProto(messages []*lockstepv1.HealthProblem) (all Problems) {
+	for _, m := range messages {
+		all = append(all, Problem{Code(m.GetCode()), Severity(m.GetSeverity()), m.GetNode(), m.GetMessage(), m.GetAdvice()})
+	}
+	return all
+}

@@ -1,0 +1,93 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/api/health"
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/admin"
+	"lockstep/internal/diagnosis"
+	"lockstep/internal/prose"
+)
+
+// Diagnose sets the cluster's health from its nodes, and from problems that only the client sees.
+func (c *Cluster) Diagnose(extra ...health.Problem) {
+	m := c.message()
+	c.Problems = nonNil(append(diagnosis.Problems(m), extra...))
+	if !c.Quorum && slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }) {
+		c.Problems = c.Problems.Without(health.NoQuorum)
+		c.Problems.Add(health.NoQuorum, "", "some nodes use another protocol version, and may be serving clients of that version",
+			`run the same version on all nodes and clients: see "Upgrading" in docs/run.md`)
+	}
+	c.Problems.Sort()
+	c.Health, c.Summary = c.Problems.State(), diagnosis.Summary(m, c.Problems)
+}
+
+// headline prints the state, followed by the problems.
+func (p *page) headline(state health.State, summary string, all health.Problems) {
+	p.printf("%s: %s\n", string(state), summary)
+	if len(all) > 0 && all[0].Message == summary {
+		p.advice(all[0])
+		all = all[1:]
+	}
+	p.problems(all)
+}
+
+func (p *page) problems(all health.Problems) {
+	for _, problem := range all {
+		p.printf("%s: %s\n", prose.Capitalize(string(problem.Severity)), problem.Message)
+		p.advice(problem)
+	}
+}
+
+func (p *page) advice(problem health.Problem) {
+	if problem.Advice != "" {
+		p.printf("  %s.\n", prose.Capitalize(problem.Advice))
+	}
+}
+
+// message translates the fields that package diagnosis reads.
+func (c *Cluster) message() *lockstepv1.Cluster {
+	m := &lockstepv1.Cluster{Name: c.Cluster, Leader: c.Leader}
+	for _, n := range c.Nodes {
+		member := &lockstepv1.Member{Node: n.Node, Voter: !n.Replica}
+		m.Nodes = append(m.Nodes, &lockstepv1.Cluster_Node{Member: member, Status: statusMessage(n.Status), Problem: n.Problem})
+	}
+	return m
+}
+
+func statusMessage(s *admin.Status) *lockstepv1.Status {
+	if s == nil {
+		return nil
+	}
+	m := &lockstepv1.Status{
+		Version: s.Version, ClusterId: s.ClusterID, Term: s.Term, Serving: s.Serving, Quorum: s.Quorum, Problems: s.Problems.Proto(),
+		Position: &lockstepv1.Position{Index: indexOf(s)}, HeartbeatTimeoutNs: int64(s.HeartbeatTimeout),
+	}
+	for _, member := range s.Members {
+		m.Members = append(m.Members, &lockstepv1.Member{Node: member.Node})
+	}
+	for _, d := range s.Distances {
+		m.Distances = append(m.Distances, &lockstepv1.Distance{Node: d.Node, RoundTripNs: int64(d.RoundTrip)})
+	}
+	for _, c := range s.Capacity {
+		m.Capacity = append(m.Capacity, &lockstepv1.Capacity{Name: c.Name, Used: c.Used, Limit: c.Limit, Subject: c.Subject})
+	}
+	for _, b := range s.SplitBrain {
+		m.SplitBrain = append(m.SplitBrain, &lockstepv1.SplitBrain{Kind: b.Kind, Node: b.Node, Detail: b.Detail})
+	}
+	return m
+}
+
+// backupState describes a node's scheduled backups.
+func backupState(node string, b *admin.ScheduledBackups, now time.Time) string {
+	last := "none yet"
+	if b.Last != nil {
+		last = prose.Duration(now.Sub(*b.Last)) + " ago"
+	} else if b.Problem != "" { // the node may be unable to read the directory
+		last = "unknown"
+	}
+	return fmt.Sprintf("Last backup of %s in %s: %s.", node, b.Directory, last)
+}

@@ -1,0 +1,39 @@
+package render
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/api/health"
+	"lockstep/client/admin"
+	"lockstep/nodes/backup"
+)
+
+func TestFederationIsAsHealthyAsItsWorstCluster(t *testing.T) {
+	for want, nodes := range map[health.State][]Node{
+		health.OK:       {node("n1", "leader", 9)},
+		health.Degraded: {node("n1", "leader", 9), node("n2", "follower", 9), down("n3")},
+		health.Down:     nil,
+	} {
+		home := NewCluster([]Node{node("n1", "leader", 9)})
+		home.SetFederation(&Federation{Name: "shop", Others: []Cluster{NewCluster(nodes)}})
+		var out strings.Builder
+		assert.NoError(t, WriteStatus(&out, Table, home))
+		assert.Regexp(t, "^"+string(want)+": federation shop", out.String())
+		assert.Contains(t, out.String(), "# Cluster dev\nOK: 1 of 1")
+	}
+}
+
+func TestBackupOfAStoppedNodeSaysSoOnALineOfItsOwn(t *testing.T) {
+	var out strings.Builder
+	assert.NoError(t, Fprintf(&out, "%s", BackupLine("a\nb", 1, backup.Header{Offline: true}, noon)))
+	assert.Contains(t, out.String(), ".\nIt comes from the data directory of a stopped node.")
+	assert.Equal(t, 1, strings.Count(out.String(), "\n"), "the name of the file begins no line")
+}
+
+func TestUnreadableBackupsAreNotCalledNone(t *testing.T) {
+	assert.Contains(t, backupState("n1", &admin.ScheduledBackups{}, noon), "none yet")
+	assert.NotContains(t, backupState("n1", &admin.ScheduledBackups{Problem: "permission denied"}, noon), "none yet")
+}

@@ -1,0 +1,137 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"lockstep/api/health"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/internal/prose"
+	"lockstep/nodes"
+	"lockstep/nodes/disk"
+)
+
+const (
+	// hostCheckInterval is the pause between two checks of a directory.
+	hostCheckInterval = 2 * time.Second
+	// lowDisk is the free space in bytes below which a node warns.
+	lowDisk = 1_000_000_000
+)
+
+// hostMonitor detects the problems of a node's directories and listeners. It checks in the
+// background, so that an idle node notices them and a stalled disk cannot block a probe.
+type hostMonitor struct {
+	node string
+
+	mu sync.Mutex
+	// permanent problems last until the node restarts.
+	permanent health.Problems
+	checks    []*hostCheck
+}
+
+// hostCheck is the state of one periodic check.
+type hostCheck struct {
+	// began is zero unless the check is running. stalled replaces found if it runs for too long.
+	began          time.Time
+	found, stalled health.Problems
+}
+
+// start checks the node's directories until ctx ends. It calls halt if the node has lost data.
+func (m *hostMonitor) start(ctx context.Context, s *nodeconfig.Settings, data *disk.Directory, auditing bool, halt func(error)) {
+	m.watch(ctx, health.DiskStalled, "disk", func() health.Problems {
+		if err := data.Verify(); err != nil && ctx.Err() == nil {
+			halt(err)
+		}
+		return diskProblems(s, data.Probe(), free(data))
+	})
+	if auditing {
+		m.watchDirectory(ctx, health.AuditFailing, "audit records", s.AuditDirectory())
+	} else if s.Audit.Size > 0 {
+		m.report(health.AuditFailing, m.node+" could not open its audit log", "see its log for the cause, then restart it")
+	}
+	if s.Backup.Directory != "" {
+		m.watchDirectory(ctx, health.BackupFailing, "backups", s.Backup.Directory)
+	} else if !s.Backup.Optional {
+		m.report(health.NoBackups, m.node+" writes no backups", "set backup.directory on at least one node")
+	}
+}
+
+func (m *hostMonitor) watchDirectory(ctx context.Context, code health.Code, contents, path string) {
+	m.watch(ctx, code, "directory for "+contents, func() (all health.Problems) {
+		if err := disk.CheckWritable(path); err != nil {
+			all.Add(code, m.node, fmt.Sprintf("%s cannot write %s to %s: %v", m.node, contents, path, err),
+				"check that the directory exists, is writable, and has space")
+		}
+		return all
+	})
+}
+
+// watch runs check periodically, and reports the code stalled while it hangs.
+func (m *hostMonitor) watch(ctx context.Context, stalled health.Code, subject string, check func() health.Problems) {
+	c := new(hostCheck)
+	c.stalled.Add(stalled, m.node, "the "+subject+" of "+m.node+" is stalled", "check the volume and the kernel log")
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.checks = append(m.checks, c)
+	go func() {
+		for ctx.Err() == nil {
+			m.mu.Lock()
+			c.began = time.Now()
+			m.mu.Unlock()
+			found := check()
+			m.mu.Lock()
+			c.began, c.found = time.Time{}, found
+			m.mu.Unlock()
+			select {
+			case <-ctx.Done():
+			case <-time.After(hostCheckInterval):
+			}
+		}
+	}()
+}
+
+// report adds a problem that lasts until the node restarts.
+func (m *hostMonitor) report(code health.Code, message, advice string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.permanent.Add(code, m.node, message, advice)
+}
+
+func (m *hostMonitor) problems() health.Problems {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := slices.Clone(m.permanent)
+	for _, c := range m.checks {
+		if !c.began.IsZero() && time.Since(c.began) > nodes.StallTime {
+			all = append(all, c.stalled...)
+		} else {
+			all = append(all, c.found...)
+		}
+	}
+	return all
+}
+
+// diskProblems interprets the result of a test write and the free space of the data directory.
+func diskProblems(s *nodeconfig.Settings, probe error, free nodeconfig.Bytes) (all health.Problems) {
+	subject := "the disk of " + s.Node
+	errno, _ := errors.AsType[syscall.Errno](probe) // without the path, since probes are unauthenticated
+	switch {
+	case errno == syscall.EMFILE, errno == syscall.ENFILE:
+		all.Add(health.NoDescriptors, s.Node, s.Node+" has no file descriptors left", "raise the open file limit (LimitNOFILE in systemd)")
+	case errno == syscall.ENOSPC, errno == syscall.EDQUOT, free < s.Disk.SegmentSize:
+		all.Add(health.DiskFull, s.Node, subject+" is full", "free some space or inodes; the node halts when it needs a new file")
+	case probe != nil:
+		all.Add(health.DiskUnwritable, s.Node, subject+" is not writable: "+errno.Error(), "check the mount, the permissions and the kernel log")
+	case free < max(lowDisk, s.Disk.MinFree):
+		all.Add(health.DiskLow, s.Node, subject+" is nearly full: "+prose.Size(int64(free))+" are free",
+			"free some space"+prose.If(free < s.Disk.MinFree, " before you stop the node: it would not start again below disk.min-free"))
+	}
+	return all
+}

@@ -1,0 +1,162 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"lockstep/api/health"
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/prose"
+)
+
+const (
+	// checkPorts is the advice for nodes that respond to clients, but not to each other. Clients
+	// prefer TCP, and nodes UDP.
+	checkPorts = "check UDP and TCP between the nodes, and their `transport` setting"
+	// maxLag is how many log entries a node may be behind the others.
+	maxLag = 1000
+)
+
+// Problems returns all problems of a cluster, the most severe first. c.Leader must be decided.
+func Problems(c *lockstepv1.Cluster) (all health.Problems) {
+	for _, n := range c.GetNodes() {
+		for _, p := range nodeProblems(c, n) {
+			if !slices.Contains(all, p) {
+				all = append(all, p)
+			}
+		}
+	}
+	all = slices.Concat(splitBrain(c), outage(c, all), all, noBackups(c), nearLimits(c), tooFar(c), versions(c))
+	all.Sort()
+	return all
+}
+
+// Summary describes a cluster with the given problems in one line.
+func Summary(c *lockstepv1.Cluster, all health.Problems) string {
+	if all.State() == health.Down {
+		return all[0].Message
+	}
+	up := 0
+	for _, n := range c.GetNodes() {
+		if len(all.Failures(nameOf(n))) == 0 {
+			up++
+		}
+	}
+	return fmt.Sprintf("%d of %d nodes are up (leader: %s)", up, len(c.GetNodes()), c.GetLeader())
+}
+
+// Leader returns the node that says that it serves with a quorum, or "".
+func Leader(c *lockstepv1.Cluster) (leader string) {
+	var term uint64
+	for _, n := range c.GetNodes() {
+		// A deposed leader may not know it yet, so the leader with the highest term counts.
+		if s := n.GetStatus(); s.GetServing() && s.GetQuorum() && s.GetTerm() >= term {
+			leader, term = nameOf(n), s.GetTerm()
+		}
+	}
+	return leader
+}
+
+func nameOf(n *lockstepv1.Cluster_Node) string { return n.GetMember().GetNode() }
+
+// nodeProblems returns what a node reports, adjusted by what the other nodes know.
+func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Problems {
+	name, s := nameOf(n), n.GetStatus()
+	all := health.FromProto(s.GetProblems()).Without(health.SplitBrain, health.NoBackups) // reported once per cluster
+	if s == nil {
+		all.Add(health.Unreachable, name, name+": "+n.GetProblem(), "start "+name+", or check its log and the network"+
+			prose.If(c.GetLeader() != "", "; if it is lost for good, see `lockstep members replace --help`"))
+		return all
+	}
+	if n.GetProblem() != "" {
+		all.Add(health.AddressUnreachable, name, n.GetProblem(), "")
+	}
+	if name != c.GetLeader() { // a follower's route table may be stale
+		all = all.Without(health.ClusterInactive, health.ClusterRemoved)
+	}
+	if c.GetLeader() == "" {
+		return withoutQuorum(all)
+	}
+	var leader *lockstepv1.Status
+	for _, other := range c.GetNodes() {
+		if nameOf(other) == c.GetLeader() {
+			leader = other.GetStatus()
+		}
+	}
+	member := slices.ContainsFunc(leader.GetMembers(), func(m *lockstepv1.Member) bool { return m.GetNode() == name })
+	lag := int64(leader.GetPosition().GetIndex() - s.GetPosition().GetIndex())
+	switch {
+	case len(leader.GetMembers()) > 0 && !member && !all.Has(health.NotJoined): // it may never learn of its removal
+		all = all.Without(health.NoLeader)
+		all.Add(health.NotJoined, name, name+" is no longer a member of the cluster, but is still running", "stop it")
+	case all.Has(health.NoLeader):
+		all = all.Without(health.NoLeader)
+		all.Add(health.NoLeader, name, name+" is running, but gets no heartbeats from the leader "+c.GetLeader(),
+			"if this persists, "+checkPorts)
+	case lag > maxLag && !s.GetQuorum() && len(all.Failures(name)) == 0: // with a quorum, it merely responded earlier
+		all.Add(health.Lagging, name, fmt.Sprintf("%s is %d log entries behind", name, lag), "if this persists, check its disk, CPU and network")
+	}
+	return all
+}
+
+// withoutQuorum adjusts a node's problems to an outage. A rejected node cannot tell whether the
+// others have a quorum, so its message also suggests a replacement, which needs one.
+func withoutQuorum(all health.Problems) health.Problems {
+	for i, p := range all {
+		if p.Code == health.NotJoined && strings.Contains(p.Message, "lockstep members replace") {
+			all[i].Message, _, _ = strings.Cut(p.Message, ": ")
+			all[i].Advice = "start it with its latest data directory; a lost disk can only be replaced while the cluster has a quorum"
+		}
+	}
+	return all.Without(health.NoLeader)
+}
+
+// outage explains why a cluster cannot commit, given the problems of its nodes.
+func outage(c *lockstepv1.Cluster, known health.Problems) (all health.Problems) {
+	var voters, responding, withData, broken int
+	formed := false
+	faults := known.Without(health.NoLeader, health.Lagging, health.NotJoined)
+	for _, n := range c.GetNodes() {
+		hasData := n.GetStatus().GetClusterId() != ""
+		formed = formed || hasData
+		if n.GetStatus() != nil {
+			responding++
+		}
+		if !n.GetMember().GetVoter() {
+			continue
+		}
+		voters++
+		if hasData {
+			withData++
+		}
+		if hasData && len(faults.Failures(nameOf(n))) > 0 {
+			broken++
+		}
+	}
+	up := fmt.Sprintf("%d of %d voters are up", withData-broken, voters)
+	var message, advice string
+	switch {
+	case broken > 0 && 2*(withData-broken) <= voters:
+		message, advice = "too many nodes are failing: "+up, "fix the problems of each node"
+	case c.GetLeader() != "":
+		return nil
+	case responding == 0:
+		message, advice = "no node is responding", "start the nodes, or check the network; `lockstep config` shows the endpoints in use"
+	case !formed:
+		message = fmt.Sprintf("cluster %s has not formed: %d of %d nodes are running", c.GetName(), responding, len(c.GetNodes()))
+		advice = "start all members, and see what each one is waiting for"
+	case 2*withData <= voters:
+		message = "no quorum: " + up
+		advice = "start a majority of the nodes with their own data directories, or repair the network; " +
+			"if a majority of the disks is lost for good, see `lockstepd recover --help`"
+	case len(tooFar(c)) > 0:
+		message, advice = "no leader, although "+up+": they are too far apart for their timeouts", tooFar(c)[0].Advice
+	case known.Has(health.NotJoined):
+		message, advice = "no leader yet", "see what each node is waiting for"
+	default:
+		message, advice = "no leader, although "+up, "an election takes a few seconds; if this persists, "+checkPorts
+	}
+	all.Add(health.NoQuorum, "", message, advice)
+	return all
+}

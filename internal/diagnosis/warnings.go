@@ -1,0 +1,78 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/api/health"
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/prose"
+)
+
+const (
+	// roundTripDivisor: nodes are too far apart if a round trip takes longer than the heartbeat timeout divided by this.
+	roundTripDivisor = 2
+	// roundTripsPerTimeout is how many round trips a heartbeat timeout should span.
+	roundTripsPerTimeout = 4
+)
+
+// noBackups warns if every node reports that it writes no backups.
+func noBackups(c *lockstepv1.Cluster) (all health.Problems) {
+	mayHave := func(n *lockstepv1.Cluster_Node) bool {
+		return !health.FromProto(n.GetStatus().GetProblems()).Has(health.NoBackups)
+	}
+	if len(c.GetNodes()) > 0 && !slices.ContainsFunc(c.GetNodes(), mayHave) {
+		all.Add(health.NoBackups, "", "no backups are configured",
+			"set backup.directory on at least one node and restart it; if you schedule backups yourself, set backup.optional")
+	}
+	return all
+}
+
+// versions warns if the nodes run different versions.
+func versions(c *lockstepv1.Cluster) (all health.Problems) {
+	var each []string
+	seen := map[string]bool{}
+	for _, n := range c.GetNodes() {
+		if version := n.GetStatus().GetVersion(); version != "" {
+			seen[version] = true
+			each = append(each, nameOf(n)+" "+version)
+		}
+	}
+	if len(seen) < 2 {
+		return nil
+	}
+	all.Add(health.MixedVersions, "", "the nodes run different versions: "+strings.Join(each, ", "),
+		`finish the upgrade: see "Upgrading" in docs/run.md`)
+	return all
+}
+
+// tooFar warns if nodes are too far apart for their timeouts.
+func tooFar(c *lockstepv1.Cluster) (all health.Problems) {
+	var pair string // the nodes that are farthest apart
+	var longest, timeout time.Duration
+	for _, n := range c.GetNodes() {
+		own := time.Duration(n.GetStatus().GetHeartbeatTimeoutNs())
+		for _, d := range n.GetStatus().GetDistances() {
+			trip := time.Duration(d.GetRoundTripNs())
+			if trip <= own/roundTripDivisor {
+				continue
+			}
+			timeout = max(timeout, own)
+			names := min(nameOf(n), d.GetNode()) + " and " + max(nameOf(n), d.GetNode())
+			if trip > longest || trip == longest && names < pair {
+				pair, longest = names, trip
+			}
+		}
+	}
+	if pair == "" {
+		return nil
+	}
+	need := (roundTripsPerTimeout*longest + time.Second - 1).Truncate(time.Second)
+	all.Add(health.HighLatency, "",
+		fmt.Sprintf("%s are too far apart for their timeouts: a round trip takes %s, and raft.heartbeat-timeout is %s",
+			pair, prose.Duration(longest), prose.Duration(timeout)),
+		fmt.Sprintf("set raft.heartbeat-timeout and raft.election-timeout to %s on all nodes, and restart one after the other", need))
+	return all
+}

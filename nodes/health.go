@@ -1,0 +1,132 @@
+package nodes
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/api/health"
+	"lockstep/internal/diagnosis"
+	"lockstep/nodes/group/raftwire"
+)
+
+// StallTime is how long a disk operation may take before the disk counts as stalled.
+const StallTime = 5 * time.Second
+
+// Problems returns everything that is wrong with this node. Probes, the status and metrics are all
+// derived from this list. Probes are unauthenticated, so only warnings may contain file paths.
+func (n *Node) Problems() health.Problems {
+	all := n.localProblems()
+	if all.Has(health.NotRunning) {
+		return all
+	}
+	node := n.cfg.Node
+	leader, _ := n.raft.Load().Leader()
+	switch waits := cmp.Or(n.identity.Load().LeftOut(), n.identity.Load().NotReadyReason()); {
+	case waits != "":
+		all.Add(health.NotJoined, node, waits, "")
+	case leader == "":
+		all.Add(health.NoLeader, node, "no leader is known", "if this persists, run `lockstep status`")
+	case leader == node && n.tracker.Current() == nil:
+		all.Add(health.NoLeader, node, node+" was elected and is becoming leader", "if this persists, run `lockstep status`")
+	case !n.server.CaughtUp():
+		all.Add(health.Lagging, node, node+" has restarted and is catching up", "wait before you restart another node")
+	}
+	all.Sort()
+	return all
+}
+
+// localProblems returns the problems that do not come and go with elections. Unlike Problems, it
+// never waits for the disk.
+func (n *Node) localProblems() (all health.Problems) {
+	node := n.cfg.Node
+	if !n.isRunning() {
+		all.Add(health.NotRunning, node, node+" is starting or stopping", "if this persists, restart it")
+		return all
+	}
+	if n.deps.HostProblems != nil {
+		all = n.deps.HostProblems()
+	}
+	if n.listenerClosed.Load() {
+		all.Add(health.ListenerFailed, node, node+" no longer accepts connections", "restart it")
+	}
+	const checkDisk = "check the disk and what else uses it; the node halts at raft.write-deadline"
+	switch raft := n.raft.Load(); {
+	case all.Has(health.DiskStalled):
+	case raft.SlowWrite(0 /* only the current one */) > StallTime:
+		all.Add(health.DiskStalled, node, "the disk of "+node+" is stalled", checkDisk)
+	case raft.SlowWrite(time.Minute) > n.cfg.HeartbeatTimeout:
+		took := raft.SlowWrite(time.Minute).Round(time.Millisecond)
+		all.Add(health.DiskSlow, node, fmt.Sprintf("the disk of %s is slow: a write took %v within the last minute", node, took), checkDisk)
+	}
+	if own := n.certificateOf(n.lifetime, node); own.Serial != "" {
+		if why := n.Revoked(own); why != "" {
+			all.Add(health.CertificateRevoked, node, why, "")
+		}
+	}
+	return slices.Concat(all, diagnosis.Certificates(node, n.certificates(), n.deps.Clocks.Wall()), n.server.Problems())
+}
+
+func (n *Node) isRunning() bool {
+	raft := n.raft.Load()
+	return raft != nil && n.running.Load() && raft.Status().State != raftwire.Stopped
+}
+
+// failing reports whether membership changes must not rely on this node.
+func (n *Node) failing() bool { return len(n.localProblems().Failures(n.cfg.Node)) > 0 }
+
+// Healthy is the liveness probe. It returns an error if the node needs a restart.
+func (n *Node) Healthy() error { return probeError(n.localProblems().WithSeverity(health.Fatal)) }
+
+// Ready is the readiness probe. It returns an error if the node cannot serve or persist.
+func (n *Node) Ready() error {
+	if n.isRunning() {
+		n.server.RefreshLag()
+	}
+	return probeError(n.Problems().Failures(n.cfg.Node))
+}
+
+func probeError(failures health.Problems) error {
+	switch {
+	case len(failures) == 0:
+		return nil
+	case failures.Has(health.NotRunning):
+		return ErrStopping
+	default:
+		return errors.New("nodes: " + failures[0].String())
+	}
+}
+
+// MayStop returns nil if this node has no vote, or if a majority of the voters is healthy and up to
+// date without it. Otherwise it returns ErrNoQuorum. It takes about a second, and reserves nothing:
+// two nodes that ask together may both get nil.
+func (n *Node) MayStop() error {
+	if !n.isRunning() {
+		return ErrStopping
+	}
+	cluster := n.server.ClusterStatus()
+	problems := diagnosis.Problems(cluster)
+	voters, others := 0, 0
+	for _, m := range cluster.GetNodes() {
+		self, votes := m.GetMember().GetNode() == n.cfg.Node, m.GetMember().GetVoter()
+		if self && (!votes || m.GetStatus().GetClusterId() == "") { // an empty disk has no vote
+			return nil
+		}
+		if votes {
+			voters++
+		}
+		if votes && !self && m.GetStatus().GetQuorum() && len(problems.Failures(m.GetMember().GetNode())) == 0 {
+			others++
+		}
+	}
+	if voters == 1 || voters == 2 {
+		return fmt.Errorf("%w without this node: %w", ErrNoQuorum, ErrFewVoters)
+	}
+	if others <= voters/2 {
+		return fmt.Errorf("%w: without this node, only %d of its %d voters would work; to see the others, run `lockstep status`",
+			ErrNoQuorum, others, voters)
+	}
+	return nil
+}
