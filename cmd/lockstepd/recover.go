@@ -180,7 +180,7 @@ func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Serv
 	}
 	if 2*(len(run)+1) > len(others)+1 {
 		return coded(exitcode.Config, "recover: a majority of the voters is left: start %s with its data directory, and nothing is lost; "+
-			"to replace the lost disks: `lockstep members replace --help`", node)
+			"once the cluster has a quorum, replace the lost disks: `lockstep members replace --help`", node)
 	}
 	for _, m := range others {
 		theirs := run[m.Node]

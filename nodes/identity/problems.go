@@ -6,6 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/testprobe"
+	"lockstep/nodes/group/raftwire"
 )
 
 // pending is the code of problems that resolve themselves.
@@ -23,7 +24,8 @@ func problem(format string, args ...any) *lockstepv1.Problem {
 func wiped(node, cluster string) *lockstepv1.Problem {
 	return problem("%s has an empty disk, but cluster %q knows it by another one, "+
 		"which is not mounted here, or was lost, wiped or exchanged: "+
-		"start it with that disk, or, if that is lost, run `lockstep members replace %s` to let the new one take its place; "+
+		"start it with that disk; if that is lost and the other nodes have a quorum, run `lockstep members replace %s`; "+
+		"if a majority of the disks is lost, see `lockstepd recover --help`; "+
 		"if %s runs on another machine, this one has its configuration: give it its own",
 		node, cluster, node, node)
 }
@@ -32,15 +34,14 @@ func wiped(node, cluster string) *lockstepv1.Problem {
 // acknowledged since.
 func copied(node string) string {
 	return fmt.Sprintf("the disk of %[1]s lacks what %[1]s has acknowledged: "+
-		"it is an old copy of itself, or a process on a copy has taken its place: "+
-		"remove its data directory, start it again, and run `lockstep members replace %[1]s`", node)
+		"it is an old copy of itself, or a process on a copy has taken its place: %[2]s", node, raftwire.ReplaceDiskAdvice(node))
 }
 
 // replaced reports that this disk has data of the cluster, but that another disk has replaced it.
 func replaced(node, cluster string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityReplaced)
 	return problem("%s runs on a disk that another one has replaced in cluster %q: start it with the data directory that it had last; "+
-		"if that one is lost, remove this one, start %s again, and run `lockstep members replace %s`", node, cluster, node, node)
+		"if that one is lost, and %s", node, cluster, raftwire.ReplaceDiskAdvice(node))
 }
 
 // expelled reports that the node is not a member, although it says that its disk has data of the cluster.

@@ -152,7 +152,7 @@ class Target:
             return Unavailable(self.link.describe())
         if rejection.reason == "moving":
             return Unavailable(str(rejection), "moving")
-        return Unavailable("no cluster serves the path at the moment: if that lasts, run `lockstep routes sync`", "moving")
+        return Unavailable("no cluster serves the path at the moment: if that lasts, see `lockstep status`", "moving")
 
     async def redirect(self, rejection: Error) -> None:
         """Returns when the call should be made again. At the end of a move, two clusters name each other for a moment."""

@@ -11,6 +11,8 @@ import (
 	"path"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/nodes/group/raftwire"
 )
 
 // A snapshot file has this format:
@@ -118,9 +120,8 @@ func (f *openFile) verify() error {
 		return fmt.Errorf("disk: %w", err)
 	}
 	if want := binary.BigEndian.Uint32(stored); want != sum.Sum32() {
-		return fmt.Errorf("%w: snapshot %s: checksum %08x, stored %08x: "+
-			"remove the node's data directory, start it again, and run `lockstep members replace NODE`",
-			ErrDamaged, f.path, sum.Sum32(), want)
+		return fmt.Errorf("%w: snapshot %s: checksum %08x, stored %08x: %s",
+			ErrDamaged, f.path, sum.Sum32(), want, raftwire.ReplaceDiskAdvice("NODE"))
 	}
 	return nil
 }

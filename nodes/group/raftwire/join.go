@@ -7,8 +7,12 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// replaceDiskAdvice tells the operator what to do about a disk that lost data which the node had acknowledged.
-const replaceDiskAdvice = "remove the node's data directory, start it again, and run `lockstep members replace NODE`"
+// ReplaceDiskAdvice tells the operator what to do about a disk that has lost acknowledged data.
+// Without a quorum, the replacement would fail, and the disk may be the best remaining copy.
+func ReplaceDiskAdvice(node string) string {
+	return "if the other nodes have a quorum (`lockstep status`), remove the node's data directory, start it again, and run " +
+		"`lockstep members replace " + node + "`; otherwise keep the directory, and start them or see `lockstepd recover --help`"
+}
 
 // joinLog ensures, before Raft starts, that the log continues the newest durable snapshot (rule
 // U4). If the log ends before the snapshot's last entry, or has a different entry at that position,
@@ -25,7 +29,7 @@ func joinLog(log *logStore, newest position, logger *slog.Logger) error {
 		return nil
 	case first > newest.index+1:
 		return fmt.Errorf("%w: the log begins at %d, the newest snapshot ends at %d: %s",
-			ErrGap, first, newest.index, replaceDiskAdvice)
+			ErrGap, first, newest.index, ReplaceDiskAdvice("NODE"))
 	case newest.index == 0 || first == newest.index+1:
 		return nil
 	}

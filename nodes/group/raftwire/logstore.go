@@ -89,7 +89,7 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 		s.guard.failed("log store: reading entry %d: %w", index, err)
 	}
 	if err := unsealEntry(e, index); err != nil {
-		s.guard.failed("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, replaceDiskAdvice)
+		s.guard.failed("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, ReplaceDiskAdvice("NODE"))
 	}
 	s.changes.read(e)
 	return nil

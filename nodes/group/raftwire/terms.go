@@ -17,8 +17,8 @@ func (t *Transport) possible(node string, term uint64) error {
 	if running == nil || term <= running.CurrentTerm()+MaxTermsAhead {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is in term %d, and this node in term %d; remove the data directory of %s, and run `lockstep members replace %s`",
-		errMalformed, node, term, running.CurrentTerm(), node, node)
+	return fmt.Errorf("%w: %s is in term %d, and this node in term %d; %s is damaged: %s",
+		errMalformed, node, term, running.CurrentTerm(), node, ReplaceDiskAdvice(node))
 }
 
 var errLeftTerm = errors.New("raftwire: this node no longer leads in the term of the request")

@@ -142,7 +142,7 @@ export class Target {
   unavailable(): UnavailableError {
     if (!this.rejection || this.link.breaker.isSuspicious) return this.link.unavailable();
     if (this.rejection.reason === "moving") return new UnavailableError(this.rejection.message, "moving");
-    return new UnavailableError("no cluster serves the path at the moment: if that lasts, run `lockstep routes sync`", "moving");
+    return new UnavailableError("no cluster serves the path at the moment: if that lasts, see `lockstep status`", "moving");
   }
 
   /** Returns when the call should be made again. At the end of a move, two clusters name each other for a moment. */

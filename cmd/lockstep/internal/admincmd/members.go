@@ -20,13 +20,14 @@ var (
 	errChangeUnknown error = &cli.Error{
 		Text: "the members may or may not have been changed",
 		Code: cli.ExitUnavailable,
-		Hint: "see the members: lockstep members; it is safe to repeat the command",
+		Hint: "check the cluster: lockstep status; once it has a quorum, it is safe to repeat the command",
 	}
 	// errNoMajority is returned when no leader is available to change the members.
 	errNoMajority error = &cli.Error{
 		Text: "only a majority of the voters can change the members",
 		Code: cli.ExitUnavailable,
-		Hint: "start a majority of the nodes, each with its own disk; to see which are running: lockstep status",
+		Hint: "start a majority of the nodes, each with its own disk; to see which are running: lockstep status; " +
+			"if a majority of the disks is lost: lockstepd recover --help",
 	}
 )
 

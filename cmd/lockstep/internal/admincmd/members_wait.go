@@ -62,7 +62,7 @@ func changeAndWait(
 	}
 	err = awaitGoal(ctx, out, c, node, g, members)
 	if err != nil && !errors.Is(err, client.ReasonMembership) {
-		out.Notef("the change continues without this command, once %s is running; to see it: lockstep members", node)
+		out.Notef("the change continues without this command, once %s is running; to see it: lockstep status", node)
 	}
 	return err
 }

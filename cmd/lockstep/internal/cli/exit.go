@@ -127,13 +127,14 @@ var generalExits = []exitRule{
 	{ErrConfig, ExitUsage, ""},
 	{backup.ErrVersion, ExitUsage, ""},
 	{client.ErrInvalid, ExitUsage, ""},
-	{client.ReasonTooStale, ExitUnavailable, "allow an older answer with --stale, or omit --stale"},
+	{client.ReasonTooStale, ExitUnavailable, "accept data of any age with --stale -1s; to check the cluster: lockstep status"},
 	{client.ReasonNewEpoch, ExitUnavailable, "the cluster was restored from a backup, which ended all sessions; run the command again"},
 	{client.ErrSessionExpired, ExitUnavailable, "the service received no heartbeat from this process for the session's TTL; " +
 		"run the command again"},
-	{client.ErrOutcomeUnknown, ExitUnavailable, "see what is held: lockstep locks; " +
+	{client.ErrOutcomeUnknown, ExitUnavailable, "check the cluster: lockstep status; once it has a quorum, see what is held: lockstep locks; " +
 		"locks that this process took are freed when its session expires"},
-	{errNeedsQuorum, ExitUnavailable, "accept an older answer from any node with --stale -1s; to see which nodes answer: lockstep status"},
+	{errNeedsQuorum, ExitUnavailable, "check the cluster: lockstep status; " +
+		"a node that has run since before the outage can serve older data with --stale -1s"},
 	{ErrNoStatus, ExitUnavailable, "start the nodes, or fix the network; to see which endpoints are used, and why: lockstep config"},
 	{client.ErrUnavailable, ExitUnavailable, "start the nodes, or fix the network; to see which nodes answer: lockstep status"},
 	{context.DeadlineExceeded, ExitUnavailable, "see which nodes answer: lockstep status; or allow more time with --timeout"},
