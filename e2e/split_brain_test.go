@@ -40,7 +40,7 @@ func TestSplitBrain(t *testing.T) {
 			for _, n := range c.Nodes {
 				harness.Eventually(t, "the end of the report", func() bool { return reportedKind(t, n) == "" })
 			}
-			require.NotContains(t, c.succeed(t, "status", "--wait", "20s"), "SPLIT BRAIN")
+			require.NotContains(t, c.succeed(t, "status", "--wait", "20s"), "split brain")
 			require.Equal(t, "precious", c.valueOfVictim(t))
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"lockstep/api/health"
 	"lockstep/internal/diagnosis"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/transport"
 )
 
 // StallTime is how long a disk operation may take before the disk counts as stalled.
@@ -61,12 +62,12 @@ func (n *Node) localProblems() (all health.Problems) {
 		took := raft.SlowWrite(time.Minute).Round(time.Millisecond)
 		all.Add(health.DiskSlow, node, fmt.Sprintf("the disk of %s is slow: a write took %v within the last minute", node, took), checkDisk)
 	}
-	if own := n.certificateOf(n.lifetime, node); own.Serial != "" {
-		if why := n.Revoked(own); why != "" {
-			all.Add(health.CertificateRevoked, node, why, "")
-		}
+	own := n.certificates()
+	self := transport.Peer{Principal: "node/" + node, Node: node, Serial: own.GetSerial(), Issued: time.Unix(own.GetIssuedS(), 0)}
+	if why := n.Revoked(self); own != nil && why != "" {
+		all.Add(health.CertificateRevoked, node, why, "")
 	}
-	return slices.Concat(all, diagnosis.Certificates(node, n.certificates(), n.deps.Clocks.Wall()), n.server.Problems())
+	return slices.Concat(all, diagnosis.Certificates(node, own, n.deps.Clocks.Wall()), n.server.Problems())
 }
 
 func (n *Node) isRunning() bool {

@@ -31,15 +31,6 @@ type ClusterNode struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// Finding is something that needs an operator.
-type Finding struct {
-	// Critical is set if locks are unavailable or unsafe now.
-	Critical bool `json:"critical"`
-	// What says what is wrong, and Remedy what to do. Their wording may change.
-	What   string `json:"what"`
-	Remedy string `json:"remedy"`
-}
-
 // Cluster lets the node that the client is connected to ask all nodes for their status. It needs no quorum, and works behind a
 // proxy. With the default timeouts, the node waits half a second for silent nodes, and its response may be a second old.
 func (a *Client) Cluster(ctx context.Context) (Cluster, error) {

@@ -7,7 +7,6 @@ import (
 
 	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/api/routes"
 	"lockstep/internal/diagnosis"
 )
 
@@ -157,7 +156,7 @@ func (s *Server) Problems() (all health.Problems) {
 	}
 	switch table := s.Routes(); {
 	case table == nil:
-	case table.Self().State() == routes.Removed:
+	case table.Removed():
 		all.Add(health.ClusterRemoved, "", "cluster "+s.id.Cluster+" was removed from its federation, and only redirects clients",
 			"point its clients to another cluster, then stop its nodes")
 	case !table.Confirmed:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/api/health"
 	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin"
@@ -23,7 +24,7 @@ type Routes struct {
 	// Differences and Drains are only known to operators.
 	Differences []federation.Difference `json:"differences,omitempty"`
 	Drains      []admin.Drain           `json:"drains,omitempty"`
-	Findings    []admin.Finding         `json:"findings"`
+	Problems    health.Problems         `json:"problems"`
 	// Conflicts describes the clusters that claim the same ranges.
 	Conflicts []string `json:"conflicts,omitempty"`
 }
@@ -46,7 +47,7 @@ const noResponse = "no answer"
 
 // NewRoutes describes a federation, with the routes at and below a prefix. explain describes an error in one line.
 func NewRoutes(s *federation.Status, prefix string, explain func(error) string) Routes {
-	v := Routes{Federation: s.Federation, Routes: []Route{}, Findings: []admin.Finding{}}
+	v := Routes{Federation: s.Federation, Routes: []Route{}, Problems: health.Problems{}}
 	silent := map[string]bool{}
 	for _, m := range s.Clusters {
 		silent[m.Name] = m.Err != nil
@@ -64,10 +65,8 @@ func NewRoutes(s *federation.Status, prefix string, explain func(error) string) 
 		}
 	}
 	if len(ownerless) > 0 {
-		v.Findings = append(v.Findings, admin.Finding{
-			Critical: true, What: "No cluster serves " + strings.Join(ownerless, ", ") + ".",
-			Remedy: "If all clusters are active and no move is running, run `lockstep routes sync`.",
-		})
+		v.Problems.Add(health.RoutesBroken, "", "no cluster serves "+strings.Join(ownerless, ", "),
+			"if all clusters are active and no move is running, run `lockstep routes sync`")
 	}
 	return v
 }
@@ -77,27 +76,20 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 	switch {
 	case errors.Is(m.Err, client.ReasonRoutes):
 		state = "invalid"
-		v.Findings = append(v.Findings, admin.Finding{
-			Critical: true, What: prose.Capitalize(explain(m.Err)) + ".", Remedy: `See "Restoring a cluster" in docs/scaling.md.`,
-		})
+		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
+			`see "Restoring a cluster" in docs/scaling.md`)
 	case m.Err != nil:
 		state = noResponse
-		v.Findings = append(v.Findings, admin.Finding{
-			Critical: true, What: prose.Capitalize(explain(m.Err)) + ".",
-			Remedy: `Start its nodes. If it is gone for good, see "Restoring a cluster" in docs/scaling.md.`,
-		})
+		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
+			`start its nodes. If it is gone for good, see "Restoring a cluster" in docs/scaling.md`)
 	case !m.Table.Confirmed:
 		state = "inactive"
-		v.Findings = append(v.Findings, admin.Finding{
-			Critical: true, What: "Cluster " + m.Name + " is inactive, and serves no path.",
-			Remedy: "If it was wiped or restored, run `lockstep routes activate " + prose.ShellArg(m.Name, "CLUSTER") + "`. " +
-				"If it is new, run `lockstep routes add` with its address at an active cluster.",
-		})
+		v.Problems.Add(health.ClusterInactive, "", "cluster "+m.Name+" is inactive, and serves no path",
+			"if it was wiped or restored, run `lockstep routes activate "+prose.ShellArg(m.Name, "CLUSTER")+"`. "+
+				"If it is new, run `lockstep routes add` with its address at an active cluster")
 	case m.State() == routes.Leaving:
-		v.Findings = append(v.Findings, admin.Finding{
-			What:   "Cluster " + m.Name + " is leaving, and takes no ranges.",
-			Remedy: "To finish: `lockstep routes remove " + prose.ShellQuote(m.Name) + "`.",
-		})
+		v.Problems.Add(health.FederationMismatch, "", "cluster "+m.Name+" is leaving, and takes no ranges",
+			"to finish: `lockstep routes remove "+prose.ShellQuote(m.Name)+"`")
 	}
 	v.Clusters = append(v.Clusters, RoutesCluster{m.Name, state, nonNil(m.Addresses)})
 	if m.Drain.Number != 0 {
@@ -116,34 +108,29 @@ func (v *Routes) addRoute(r Route) {
 	v.Routes = append(v.Routes, r)
 }
 
-// AddDifferences adds the differences, and a finding for each.
+// AddDifferences adds the differences, and a problem for each.
 func (v *Routes) AddDifferences(all []federation.Difference) {
 	v.Differences = all
 	for _, d := range all {
-		v.Findings = append(v.Findings, admin.Finding{
-			What:   fmt.Sprintf("Clusters %s and %s have different %s.", d.From, d.Cluster, strings.Join(d.In, ", ")),
-			Remedy: "Copy those of the cluster that is right: `lockstep routes sync --from CLUSTER`.",
-		})
+		v.Problems.Add(health.FederationMismatch, "",
+			fmt.Sprintf("clusters %s and %s have different %s", d.From, d.Cluster, strings.Join(d.In, ", ")),
+			"copy those of the cluster that is right: `lockstep routes sync --from CLUSTER`")
 	}
 }
 
-// AddConflicts adds the conflicts, and a leading finding for each.
+// AddConflicts adds the conflicts, and a leading problem for each.
 func (v *Routes) AddConflicts(all []string) {
 	v.Conflicts = all
-	for i, conflict := range all {
-		v.Findings = slices.Insert(v.Findings, i, admin.Finding{
-			Critical: true, What: "SPLIT BRAIN: " + conflict + ". A lock can have two holders.",
-			Remedy: `Stop the cluster that should not serve, and its lock holders. See "Two clusters claim a range" in docs/scaling.md.`,
-		})
+	var found health.Problems
+	for _, conflict := range all {
+		found.Add(health.SplitBrain, "", "SPLIT BRAIN: "+conflict+", so a lock can have two holders",
+			`stop the cluster that should not serve, and its lock holders: see "Two clusters claim a range" in docs/scaling.md`)
 	}
+	v.Problems = slices.Insert(v.Problems, 0, found...)
 }
 
 // Critical reports whether some paths may be unavailable.
-func (v *Routes) Critical() bool { return critical(v.Findings) }
-
-func critical(all []admin.Finding) bool {
-	return slices.ContainsFunc(all, func(f admin.Finding) bool { return f.Critical })
-}
+func (v *Routes) Critical() bool { return v.Problems.State() == health.Down }
 
 // WriteRoutes prints the routes and the clusters.
 func WriteRoutes(w io.Writer, f Format, v Routes) error {
@@ -166,14 +153,8 @@ func WriteRoutes(w io.Writer, f Format, v Routes) error {
 	for _, d := range v.Drains {
 		p.printf("%s is moving to %s, and new requests wait.\n", d.Range.String(), d.To)
 	}
-	p.findings(v.Findings)
+	p.problems(v.Problems)
 	return p.print(w)
-}
-
-func (p *page) findings(all []admin.Finding) {
-	for _, f := range all {
-		p.printf("%s\n  %s\n", f.What, f.Remedy)
-	}
 }
 
 // Moves is the output of the commands that move ranges.

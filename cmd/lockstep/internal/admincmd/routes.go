@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/api/health"
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
@@ -97,7 +98,7 @@ func (r *routesRun) show(ctx context.Context, prefix string) error {
 	return r.write(v)
 }
 
-// write prints routes, and returns the exit code for their findings.
+// write prints routes, and returns the exit code for their problems.
 func (r *routesRun) write(v render.Routes) error {
 	switch err := render.WriteRoutes(r.out.Stdout, r.format, v); {
 	case err != nil:
@@ -131,7 +132,8 @@ func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) 
 	differences, err := s.Differences(ctx)
 	v.AddDifferences(differences)
 	if err != nil && !errors.Is(err, client.ReasonForbidden) {
-		v.Findings = append(v.Findings, admin.Finding{What: "Not all permissions were compared: " + cli.Message(err) + ".", Remedy: "Try again."})
+		v.Problems.Add(health.FederationMismatch, "", "not all permissions were compared: "+cli.Message(err),
+			"try again")
 	}
 	return v, nil
 }

@@ -63,10 +63,14 @@ asks it. During a CA rotation, a second table shows which nodes trust and use ea
 		err := conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			var federation *render.Federation
 			var asking sync.WaitGroup
-			if *wait > 0 {
+			var local health.Problems
+			switch {
+			case *wait > 0:
 				conn.NoteCluster(c)
-			} else if c.Federated() {
+			case c.Federated():
 				asking.Go(func() { federation = federationStatus(cmd.Context(), c, timeout) })
+			default:
+				asking.Go(func() { local = standaloneConflicts(ctx, c) })
 			}
 			cluster, missing, err := awaitReady(ctx, c, *wait, timeout)
 			if err != nil {
@@ -78,7 +82,6 @@ asks it. During a CA rotation, a second table shows which nodes trust and use ea
 			explainMoves(ctx, c, &cluster)
 			asking.Wait()
 			explainUnreachable(conn, cluster.Nodes)
-			var local health.Problems
 			if own, _ := cli.CheckCertificate(conn.Locate(), time.Now()); own.Warning != "" {
 				local.Add(health.CertificateExpiring, "", own.Warning, "renew it with `lockstepd certs renew`, or at the CA that issued it")
 			}
@@ -91,7 +94,7 @@ asks it. During a CA rotation, a second table shows which nodes trust and use ea
 			if err := render.WriteStatus(out.Stdout, *format, cluster); err != nil {
 				return err
 			}
-			if slices.ContainsFunc(cluster.All(), func(c render.Cluster) bool { return c.Problems.Has(health.SplitBrain) }) {
+			if splitBrain(cluster) {
 				return cli.ExitError(cli.ExitSplitBrain)
 			}
 			if cluster.Problems.Has(health.NoQuorum) || *wait == 0 && cluster.Health == health.Down {
@@ -108,6 +111,12 @@ asks it. During a CA rotation, a second table shows which nodes trust and use ea
 		return err
 	}
 	return cmd
+}
+
+// splitBrain reports whether there is one within a cluster, or between clusters.
+func splitBrain(home render.Cluster) bool {
+	return home.Federation != nil && home.Federation.Problems.Has(health.SplitBrain) ||
+		slices.ContainsFunc(home.All(), func(c render.Cluster) bool { return c.Problems.Has(health.SplitBrain) })
 }
 
 // unreachableCluster returns the status of a cluster that accepts no connection.

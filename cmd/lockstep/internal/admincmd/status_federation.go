@@ -3,7 +3,6 @@ package admincmd
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -29,16 +28,9 @@ func federationStatus(ctx context.Context, c *client.Client, timeout time.Durati
 		defer o.Close()
 		routes, err := describeRoutes(ctx, o, "/")
 		if err != nil {
-			f.Problems = unknownRoutes(err)
+			routes.Problems = unknownRoutes(err)
 		}
-		f.Name = routes.Federation
-		for _, found := range routes.Findings {
-			code := health.FederationMismatch
-			if found.Critical {
-				code = health.RoutesBroken
-			}
-			f.Problems.Add(code, "", strings.TrimSuffix(found.What, "."), strings.TrimSuffix(found.Remedy, "."))
-		}
+		f.Name, f.Problems = routes.Federation, routes.Problems
 	})
 	others := slices.DeleteFunc(clusters, func(other *client.Cluster) bool { return other.Name() == c.Home().Name() })
 	f.Others = make([]render.Cluster, len(others))
@@ -65,4 +57,11 @@ func otherStatus(ctx context.Context, c *client.Cluster, timeout time.Duration) 
 	explainMoves(ctx, c, &cluster)
 	cluster.Diagnose()
 	return cluster
+}
+
+// standaloneConflicts returns a split brain if c's cluster has no routes, but a federation lists it.
+func standaloneConflicts(ctx context.Context, c *client.Client) health.Problems {
+	o := federation.New(c)
+	defer o.Close()
+	return describeStandalone(ctx, o).Problems
 }
