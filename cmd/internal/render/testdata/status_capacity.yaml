@@ -1,3 +1,16 @@
+health: OK
+summary: "2 of 2 nodes are up (leader: n2)"
+problems:
+  - code: near_limit
+    severity: warning
+    message: "the memory_bytes limit is 84% used (memory for grants, leases and waiters:
+      600.0 MiB of 710.0 MiB, largest: principal shop)"
+    advice: release unused locks, or add a cluster
+  - code: near_limit
+    severity: warning
+    node: n1
+    message: "the watches limit on n1 is 90% used (open watches: 9 of 10)"
+    advice: watch a common prefix instead of many paths
 cluster: dev
 cluster_id: 6b1f0c9d
 epoch: 1
@@ -73,8 +86,3 @@ nodes:
           used: 1
           limit: 10
     lag: 0
-warnings:
-  - "the memory_bytes limit is 84% used (memory for grants, leases and waiters: 600.0
-    MiB of 710.0 MiB, largest: principal shop); release unused locks, or add a cluster"
-  - "the watches limit on n1 is 90% used (open watches: 9 of 10); watch a common prefix
-    instead of many paths"

@@ -1,3 +1,11 @@
+health: OK
+summary: "3 of 3 nodes are up (leader: n1)"
+problems:
+  - code: certificate_expiring
+    severity: warning
+    node: n2
+    message: the certificate of node n2 expires in 12 days
+    advice: renew it
 cluster: dev
 cluster_id: 6b1f0c9d
 epoch: 1
@@ -73,6 +81,12 @@ nodes:
             name: dev authority
             valid_until: "2027-01-11T00:00:00Z"
             clients: 3
+      problems:
+        - code: certificate_expiring
+          severity: warning
+          node: n2
+          message: the certificate of node n2 expires in 12 days
+          advice: renew it
     lag: 0
   - node: n3
     address: 127.0.0.1:7413
@@ -117,7 +131,3 @@ cas:
     nodes:
       - n1
     clients: 1
-warnings:
-  - the certificate of node n2 expires in 12 days, on 2027-01-03
-  - the certificate authority "dev authority" (0a1b2c3d) expires in 20 days, on 2027-01-11,
-    along with all certificates that it issued

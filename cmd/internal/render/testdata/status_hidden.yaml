@@ -1,3 +1,6 @@
+health: OK
+summary: "1 of 1 nodes are up (leader: n1)"
+problems: []
 cluster: dev
 cluster_id: 6b1f0c9d
 epoch: 1

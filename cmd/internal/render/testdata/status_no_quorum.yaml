@@ -1,3 +1,22 @@
+health: DOWN
+summary: "no quorum: 1 of 3 voters are up"
+problems:
+  - code: no_quorum
+    severity: critical
+    message: "no quorum: 1 of 3 voters are up"
+    advice: start a majority of the nodes with their own data directories, or repair
+      the network; if a majority of the disks is lost for good, see `lockstepd recover
+      --help`
+  - code: unreachable
+    severity: error
+    node: n2
+    message: "n2: no answer within 2s"
+    advice: start n2, or check its log and the network
+  - code: unreachable
+    severity: error
+    node: n3
+    message: "n3: no answer within 2s"
+    advice: start n3, or check its log and the network
 cluster: dev
 cluster_id: 6b1f0c9d
 epoch: 1

@@ -1,3 +1,16 @@
+health: DOWN
+summary: no node is responding
+problems:
+  - code: no_quorum
+    severity: critical
+    message: no node is responding
+    advice: start the nodes, or check the network; `lockstep config` shows the endpoints
+      in use
+  - code: unreachable
+    severity: error
+    node: n1
+    message: "n1: no answer within 2s"
+    advice: start n1, or check its log and the network
 cluster: ""
 epoch: 0
 quorum: false

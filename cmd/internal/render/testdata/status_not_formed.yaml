@@ -1,3 +1,19 @@
+health: DOWN
+summary: "cluster dev has not formed: 1 of 2 nodes are running"
+problems:
+  - code: no_quorum
+    severity: critical
+    message: "cluster dev has not formed: 1 of 2 nodes are running"
+    advice: start all members, and see what each one is waiting for
+  - code: not_joined
+    severity: error
+    node: n1
+    message: n1 waits for n2
+  - code: unreachable
+    severity: error
+    node: n2
+    message: "n2: no answer within 2s"
+    advice: start n2, or check its log and the network
 cluster: dev
 epoch: 1
 quorum: false
@@ -26,7 +42,11 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    problem: n1 waits for n2
+      problems:
+        - code: not_joined
+          severity: error
+          node: n1
+          message: n1 waits for n2
     lag: 0
   - node: n2
     address: 127.0.0.1:7412

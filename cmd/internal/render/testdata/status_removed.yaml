@@ -1,3 +1,17 @@
+health: DEGRADED
+summary: "1 of 3 nodes are up (leader: n1)"
+problems:
+  - code: unreachable
+    severity: error
+    node: n2
+    message: "n2: no answer within 2s"
+    advice: start n2, or check its log and the network; if it is lost for good, see
+      `lockstep members replace --help`
+  - code: not_joined
+    severity: error
+    node: n3
+    message: n3 is no longer a member of the cluster, but is still running
+    advice: stop it
 cluster: dev
 cluster_id: 6b1f0c9d
 epoch: 1
@@ -63,6 +77,4 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    problem: "n3 is no longer a member of the cluster, but is still running: stop
-      it"
     lag: 8

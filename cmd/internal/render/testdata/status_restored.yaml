@@ -1,3 +1,15 @@
+health: DOWN
+summary: no leader yet
+problems:
+  - code: no_quorum
+    severity: critical
+    message: no leader yet
+    advice: see what each node is waiting for
+  - code: not_joined
+    severity: error
+    node: n1
+    message: "n1 has begun a new epoch, and serves as soon as 2 of its members have
+      the data: start n2 and n3"
 cluster: dev
 cluster_id: 6b1f0c9d
 epoch: 1
@@ -32,6 +44,10 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    problem: "n1 has begun a new epoch, and serves as soon as 2 of its members have
-      the data: start n2 and n3"
+      problems:
+        - code: not_joined
+          severity: error
+          node: n1
+          message: "n1 has begun a new epoch, and serves as soon as 2 of its members
+            have the data: start n2 and n3"
     lag: 0

@@ -1,3 +1,10 @@
+health: DEGRADED
+summary: "2 of 3 nodes are up (leader: n1)"
+problems:
+  - code: not_joined
+    severity: error
+    node: n3
+    message: n3 has an empty disk
 cluster: dev
 cluster_id: 6b1f0c9d
 epoch: 1
@@ -78,5 +85,9 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    problem: n3 has an empty disk
+      problems:
+        - code: not_joined
+          severity: error
+          node: n3
+          message: n3 has an empty disk
     lag: 98

@@ -1,4 +1,13 @@
 cluster:
+  health: DEGRADED
+  summary: "2 of 3 nodes are up (leader: n1)"
+  problems:
+    - code: unreachable
+      severity: error
+      node: n3
+      message: "n3: no answer within 2s"
+      advice: start n3, or check its log and the network; if it is lost for good,
+        see `lockstep members replace --help`
   cluster: dev
   cluster_id: 6b1f0c9d
   epoch: 1
