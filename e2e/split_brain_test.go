@@ -63,7 +63,7 @@ func replicaDiffers(t *testing.T, c splitCluster) {
 	nodestest.Diverge(t, d.Stores(), "precious")
 	require.NoError(t, d.Close())
 	c.victim.Start(t)
-	c.awaitReport(t, "diverged_replica", "Only "+c.victim.Name+" differs")
+	c.awaitReport(t, "diverged_replica", "only "+c.victim.Name+" differs")
 	require.Equal(t, "PRECIOUS", c.valueOfVictim(t))
 
 	c.victim.Kill(t)

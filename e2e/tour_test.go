@@ -109,6 +109,7 @@ var varying = []struct {
 	{regexp.MustCompile(`\blockstepd/[^\s.]+(\.[^\s.]+)*`), "VERSION"},
 	{regexp.MustCompile(`\b(leader|follower)( +\d+){4} `), "VOTER "}, // term, position, lag and snapshot
 	{regexp.MustCompile(`\bn\d leads\b`), "NODE leads"},
+	{regexp.MustCompile(`leader: n\d`), "leader: NODE"},
 	{regexp.MustCompile(`\bby n\d, `), "by NODE, "}, // any node can make the backup
 	{regexp.MustCompile(`(?m)\b(leads|connected)$`), "WORKS"},
 	{spaces, " "}, // they pad tables

@@ -149,7 +149,7 @@ func (l Layout) nodeConfig(p *Plan, m Member) []byte {
 	fmt.Fprintf(&b,
 		"# Everybody is an operator, which suits only development.\noperators: [\"*\"]\n"+
 			"tls:\n  ca: ca.pem\n  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: %s\n  pprof: true\n"+
-			"backup:\n  optional: true\nform:\n  after: 0s\n  first-token: 1\n", m.Admin)
+			"backup.optional: true\nform:\n  after: 0s\n  first-token: 1\n", m.Admin)
 	return []byte(b.String())
 }
 

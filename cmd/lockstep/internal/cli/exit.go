@@ -131,7 +131,7 @@ var generalExits = []exitRule{
 	{client.ReasonNewEpoch, ExitUnavailable, "the cluster was restored from a backup, which ended all sessions; run the command again"},
 	{client.ErrSessionExpired, ExitUnavailable, "the service received no heartbeat from this process for the session's TTL; " +
 		"run the command again"},
-	{client.ErrOutcomeUnknown, ExitUnavailable, "check the cluster: lockstep status; once it has a quorum, see what is held: lockstep locks; " +
+	{client.ErrOutcomeUnknown, ExitUnavailable, "check the cluster: lockstep status; with a quorum, see what is held: lockstep locks; " +
 		"locks that this process took are freed when its session expires"},
 	{errNeedsQuorum, ExitUnavailable, "check the cluster: lockstep status; " +
 		"a node that has run since before the outage can serve older data with --stale -1s"},

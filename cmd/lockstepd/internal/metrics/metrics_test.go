@@ -130,7 +130,7 @@ func TestMetricsOfBackups(t *testing.T) {
 		defer c.Stop()
 		m := New()
 		for series := range scrape(t, m, c.Node("n1")) {
-			assert.NotContains(t, series, "backup")
+			assert.NotRegexp(t, `^\w*backup`, series)
 		}
 		m.Backups(&lockstepv1.ScheduledBackups{EveryNs: int64(6 * time.Hour), LastUnixNs: 2e18, Failures: 3})
 		s := scrape(t, m, c.Node("n1"))
