@@ -32,6 +32,8 @@ const (
 	BackupFailing       Code = "backup_failing"
 	NoBackups           Code = "no_backups"
 	AdminListenerFailed Code = "admin_listener_failed"
+	RestartRequired     Code = "restart_required"
+	ConfigInvalid       Code = "config_invalid"
 )
 
 // Problems that are derived from the status of several nodes or clusters.
@@ -53,7 +55,7 @@ var nodeCodes = map[Code]Severity{
 	DiskStalled: Error, NoDescriptors: Error, CertificateExpired: Error, CertificateRevoked: Error,
 	SplitBrain: Critical, ClusterInactive: Critical, ClusterRemoved: Critical,
 	DiskLow: Warning, DiskSlow: Warning, CertificateExpiring: Warning, AuditFailing: Warning, BackupFailing: Warning,
-	NoBackups: Warning, AdminListenerFailed: Warning,
+	NoBackups: Warning, AdminListenerFailed: Warning, RestartRequired: Warning, ConfigInvalid: Warning,
 }
 
 var derivedCodes = map[Code]Severity{

@@ -125,7 +125,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
 		DiskFree:     directory.Free,
 		Report:       func(w io.Writer) error { return reporter.Write(w) },
-		HostProblems: host.problems,
+		HostProblems: func() health.Problems { return append(host.problems(), reloader.problems()...) },
 		Halt:         haltNode,
 	})
 	if err != nil {

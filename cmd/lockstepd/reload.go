@@ -5,7 +5,9 @@ package main
 import (
 	"log/slog"
 	"strings"
+	"sync/atomic"
 
+	"lockstep/api/health"
 	"lockstep/cmd/internal/nodeconfig"
 )
 
@@ -15,14 +17,18 @@ type configReloader struct {
 	started *nodeconfig.Loaded
 	level   *slog.LevelVar
 	logger  *slog.Logger
+	found   atomic.Pointer[health.Problems]
 }
 
 // reload applies log.level, and reports every other changed setting as needing a restart. It logs
 // the names of settings, never their values.
 func (r *configReloader) reload() {
+	node, found := r.started.Node, new(health.Problems)
+	defer r.found.Store(found)
 	next, err := r.started.Reread()
 	if err != nil {
 		r.logger.Error("the configuration file is invalid; no setting was changed, and a restart would fail", "error", err)
+		found.Add(health.ConfigInvalid, node, "the configuration file of "+node+" is invalid", "see its log, correct the file, and reload")
 		return
 	}
 	applied := "none"
@@ -36,6 +42,16 @@ func (r *configReloader) reload() {
 		r.logger.Info("reloaded the configuration", "applied", applied)
 		return
 	}
+	found.Add(health.RestartRequired, node, node+" has changed settings that need a restart: "+strings.Join(pending, ", "),
+		"restart it, or revert them and reload")
 	r.logger.Warn("reloaded the configuration; some changed settings need a restart",
 		"applied", applied, "restart_required", strings.Join(pending, ","))
+}
+
+// problems returns the warnings of the last reload.
+func (r *configReloader) problems() health.Problems {
+	if found := r.found.Load(); found != nil {
+		return *found
+	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/health"
 	"lockstep/cmd/internal/nodeconfig"
 )
 
@@ -39,5 +40,7 @@ func TestReloadReportsChangedSettings(t *testing.T) {
 		r.reload()
 		assert.Contains(t, log.String(), step.want, step.name)
 		assert.NotContains(t, log.String(), "hunter2", step.name)
+		assert.Equal(t, step.extra == changed, r.problems().Has(health.RestartRequired), step.name)
+		assert.Equal(t, step.name == "invalid", r.problems().Has(health.ConfigInvalid), step.name)
 	}
 }
