@@ -38,7 +38,8 @@ func (w *World) entryOf(e *engine.Engine, a *replica.Applied) history.Entry {
 	if e.Routes() == nil || !first && !changed {
 		return entry
 	}
-	if first && changed { // the cluster is new
+	replaces := slices.ContainsFunc(entry.Commands, func(c history.Command) bool { return c.OldClusterStopped })
+	if changed && (first || replaces) { // the cluster is new or activated
 		w.lastEpoch = w.Now()
 	}
 	w.table = historyconv.To[history.RouteTable](e.Routes())
