@@ -10,7 +10,6 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/authz"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/fairshare"
 )
@@ -63,11 +62,7 @@ func listHistory(q *request) {
 	m := q.frame.GetListHistory()
 	query, _ := audit.FromRequest(m) // checkHistory has seen its error
 	q.searched = q.server.searchAll(q.ctx, m, query, func(found *lockstepv1.History) {
-		if !q.conn.permissions(q.server).May(authz.Read, "/") {
-			for _, gap := range found.GetMissing() { // it may concern locks that the client must not know of
-				gap.Principal, gap.Lost = "", 0
-			}
-		}
+		q.visibility().filterHistory(found)
 		q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_History{History: found}})
 	})
 }

@@ -225,12 +225,9 @@ func listDeadlocks(q *request) {
 
 func getACL(q *request) {
 	list, version := q.view.ACL()
-	out := protoconv.ACL(list, version)
+	out := protoconv.ACL(q.visibility().filterACL(list), version)
 	out.Principal, out.Operator = q.Principal(), q.operator()
 	out.Info = q.view.info
-	if !out.GetOperator() { // without rules, only the node knows who is an operator
-		out.Passwords = nil
-	}
 	if q.frame.GetGetAcl().GetWithHashes() {
 		for _, p := range out.GetPasswords() {
 			hash := list.Password(p.GetId()).Hash

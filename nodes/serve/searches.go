@@ -50,9 +50,9 @@ func checkSearch(m searchFields, order protoreflect.Enum, continues bool) string
 // leaderKnowledge is what only the leader knows about sessions. Addresses and request rates are visible only to the session's own
 // principal and to operators.
 type leaderKnowledge struct {
-	q        *request
-	operator bool
-	now      time.Time
+	q       *request
+	visible visibility
+	now     time.Time
 }
 
 var _ search.Leader = leaderKnowledge{}
@@ -67,7 +67,7 @@ func (k leaderKnowledge) Heard(id engine.SessionID) time.Duration {
 
 // Connection implements search.Leader.
 func (k leaderKnowledge) Connection(id engine.SessionID, principal string) (address string, rate float64) {
-	if k.q.leadership == nil || !k.operator && principal != k.q.Principal() {
+	if k.q.leadership == nil || !k.visible.connectionsOf(principal) {
 		return "", 0
 	}
 	if c := k.q.server.pushes.conn(id); c != nil {
@@ -79,7 +79,7 @@ func (k leaderKnowledge) Connection(id engine.SessionID, principal string) (addr
 func (q *request) searcher() *search.Searcher {
 	known := leaderKnowledge{q: q}
 	if q.leadership != nil {
-		known.operator, known.now = q.operator(), q.server.clocks.Mono.Now()
+		known.visible, known.now = q.visibility(), q.server.clocks.Mono.Now()
 	}
 	return &search.Searcher{View: q.view.FilteredView, Now: q.view.now, Leader: known, Step: q.turn.step}
 }

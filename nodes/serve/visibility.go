@@ -1,0 +1,66 @@
+package serve
+
+import (
+	"bytes"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/authz"
+	"lockstep/nodes/audit"
+)
+
+// visibility says which facts outside the lock state a caller may read, whichever request returns
+// them. engine.FilteredView does the same for the lock state.
+type visibility struct {
+	principal string
+	// totals covers cluster-wide counts, which include hidden locks and their clients.
+	totals bool
+	// operator covers the ACL, and other principals' addresses, credentials and resource usage.
+	operator bool
+}
+
+func (c *Caller) visibility() visibility {
+	return visibility{principal: c.Principal(), totals: c.conn.permissions(c.server).May(authz.Read, "/"), operator: c.operator()}
+}
+
+// connectionsOf reports whether the caller may see a principal's addresses, credentials and request rates.
+func (v visibility) connectionsOf(principal string) bool {
+	return v.operator || principal == v.principal
+}
+
+// filterACL also applies before the first rule, when the engine treats everyone as an operator.
+func (v visibility) filterACL(list authz.List) authz.List {
+	if v.operator {
+		return list
+	}
+	return list.Own(v.principal)
+}
+
+func (v visibility) filterHistory(history *lockstepv1.History) {
+	if !v.totals {
+		for _, gap := range history.GetMissing() {
+			gap.Principal, gap.Lost = "", 0
+		}
+	}
+	if v.operator {
+		return
+	}
+	hits := audit.FromResponse(history).Hits
+	history.Records = nil
+	for i := range hits {
+		record := &hits[i].Record
+		v.filterRecord(record)
+		history.Records = append(history.Records, bytes.TrimSpace(audit.AppendLine(nil, record)))
+	}
+}
+
+// filterRecord removes what only operators may see. Even the caller's own records lose their
+// connection, because another principal's request may have caused them.
+func (v visibility) filterRecord(r *audit.Record) {
+	if r.Host == r.Address && !v.connectionsOf(r.Principal) {
+		r.Host = ""
+	}
+	r.Address, r.Credential = "", ""
+	if r.Action == audit.PermissionsSet || r.Action == audit.ConnectionRejected {
+		r.Reason = "" // it names rules, passwords or certificates
+	}
+}

@@ -1,0 +1,139 @@
+package nodes_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/authz"
+	"lockstep/nodes/audit"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/serve"
+	"lockstep/transport"
+)
+
+// plantedAudit is an audit log whose records have facts that only operators may read.
+type plantedAudit struct{ nodestest.Notes }
+
+func (*plantedAudit) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
+	var text []byte
+	for i, r := range []audit.Record{
+		{Action: audit.Granted, Path: "/mine/1", Principal: "neighbor", Address: "private-address:1", Credential: "private-serial"},
+		{Action: audit.Granted, Path: "/hidden-path", Principal: "hidden-principal"},
+		{Action: audit.Rejected, Path: "/mine/1", Host: "private-address:1", Address: "private-address:1"},
+		{Action: audit.PermissionsSet, Path: "/", Reason: "+ private-rule may read at /"},
+		{Action: audit.ConnectionRejected, Reason: "the password private-serial has expired"},
+	} {
+		r.Time, r.Position = time.Unix(1000, 0), audit.Position{Epoch: 1, Index: uint64(i + 1)}
+		text = audit.AppendLine(text, &r)
+	}
+	return audit.Search(ctx, q, func(yield func([]byte, error) bool) { yield(text, nil) })
+}
+
+// Requests are generated from the protocol, so a new one is covered without a change to this test.
+// Names with "hidden" need the read permission at their path, and those with "private" an operator.
+func TestNoRequestRevealsPlantedNames(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{Audit: new(plantedAudit)}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		plantNames(t, c)
+		for principal, secret := range map[string]string{"tenant": "hidden-|private-", "auditor": "private-"} {
+			for name, responses := range sendEveryRequest(admit(t, c, node, principal)) {
+				assert.NotRegexp(t, secret, responses, "%s as %s", name, principal)
+			}
+		}
+		all := sendEveryRequest(admit(t, c, node, "ops"))
+		for name, planted := range map[protoreflect.Name]string{
+			"list_locks": "hidden-value", "list_waiters": "hidden-path", "list_leftovers": "hidden-principal", "list_runs": "hidden-host",
+			"get_run": "hidden-host", "explain": "hidden-path", "get_wait_graph": "hidden-path", "list_deadlocks": "hidden-path",
+			"list_sessions": "private-address", "list_history": "private-serial", "get_acl": "private-rule",
+		} {
+			assert.Contains(t, all[name], planted, "%s as an operator", name)
+		}
+	})
+}
+
+// plantNames links the tenant's locks to hidden ones: their holder waits for a hidden lock, and has
+// been in a deadlock over it.
+func plantNames(t *testing.T, c *nodestest.Cluster) {
+	t.Helper()
+	ops := newGuest(t, c, "ops", c.Leader())
+	acl := aclFrame(ops, 0,
+		allow("ops", "/", authz.Admin), allow("auditor", "/", authz.Read), allow("tenant", "/mine", authz.Acquire),
+		allow("neighbor", "/", authz.Acquire), allow("hidden-principal", "/", authz.Acquire|authz.Value), allow("private-rule", "/", authz.Read),
+	)
+	acl.GetSetAcl().GetAcl().Quotas = []*lockstepv1.Quota{{Principal: "*", Requests: 100_000}}
+	require.NotNil(t, ops.ops.Must(acl).GetDone())
+	caller, err := c.Node(c.Leader()).Admit(transport.Peer{Principal: "neighbor", Address: "private-address:1", Serial: "private-serial"})
+	require.NoError(t, err)
+	neighbor := handled{caller, t}
+	session := neighbor.open()
+	require.NotNil(t, neighbor.must(acquire(session, 1, "/mine/1", 0)).GetGranted())
+
+	hidden := newGuest(t, c, "hidden-principal", c.Leader())
+	token := hidden.acquire("/hidden-path").GetToken()
+	hidden.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{
+		Header: hidden.header(), Path: "/hidden-path", Token: token, Data: []byte("hidden-value"),
+	}}})
+	hidden.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
+		Path: "/hidden-path", Id: "v1", Host: "hidden-host", Token: token, Nonce: string(leaked),
+	}}})
+	require.NotNil(t, neighbor.must(acquire(session, 2, "/hidden-path", -1)).GetQueued())
+	require.Equal(t, lockstepv1.Reason_REASON_DEADLOCK, hidden.ops.Must(hidden.acquireFrame("/mine/1", -1, 0)).GetRejection().GetReason())
+	newGuest(t, c, "tenant", c.Leader()).queue("/mine/1")
+	sleep(c, time.Second/2)
+}
+
+// sendEveryRequest returns the text of the responses to each kind of request, for several paths and
+// with each option in turn.
+func sendEveryRequest(h handled) map[protoreflect.Name]string {
+	all := map[protoreflect.Name]string{}
+	kinds := new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().ByName("body").Fields()
+	for i := range kinds.Len() {
+		kind := kinds.Get(i)
+		for _, path := range []string{"", "/", "/mine/1", "/hidden-path"} {
+			for _, request := range requestVariants(kind, path) {
+				response, err := serve.Handle(h.t.Context(), h.Caller, request)
+				require.NotEqual(h.t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, codeOf(h.t, err))
+				text := fmt.Sprint(prototext.Format(response), err)
+				if forbidden(response) && path == "/hidden-path" { // it repeats the request's path
+					text = strings.ReplaceAll(text, path, "")
+				}
+				all[kind.Name()] += text
+			}
+		}
+	}
+	return all
+}
+
+func requestVariants(kind protoreflect.FieldDescriptor, path string) (variants []*lockstepv1.ClientFrame) {
+	fields := kind.Message().Fields()
+	add := func() protoreflect.Message {
+		request := new(lockstepv1.ClientFrame)
+		variants = append(variants, request)
+		body := request.ProtoReflect().Mutable(kind).Message()
+		if field := cmp.Or(fields.ByName("path"), fields.ByName("prefix")); field != nil {
+			body.Set(field, protoreflect.ValueOfString(path))
+		}
+		return body
+	}
+	add()
+	for i := range fields.Len() {
+		switch field := fields.Get(i); {
+		case field.Kind() == protoreflect.BoolKind:
+			add().Set(field, protoreflect.ValueOfBool(true))
+		case field.Kind() == protoreflect.MessageKind:
+			add().Mutable(field)
+		case field.Kind() == protoreflect.StringKind && field.Name() == "id":
+			add().Set(field, protoreflect.ValueOfString("v1"))
+		}
+	}
+	return variants
+}
