@@ -59,6 +59,14 @@ func (b *TokenBucket) Tokens(l Limit, now time.Time) float64 {
 // Full reports whether the bucket is full. Its owner may then drop it, because a new one would behave the same.
 func (b *TokenBucket) Full(l Limit, now time.Time) bool { return b.Tokens(l, now) >= l.Burst }
 
+// Overdrawn reports whether the bucket was in debt when it was last used. Dropping it would let a
+// client clear the debt by reconnecting.
+func (b *TokenBucket) Overdrawn() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.tokens < 0
+}
+
 func (b *TokenBucket) refill(l Limit, now time.Time) {
 	if !b.started {
 		b.started = true

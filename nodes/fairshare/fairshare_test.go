@@ -1,6 +1,7 @@
 package fairshare_test
 
 import (
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -167,4 +168,15 @@ func TestLargeRequestsArriveAtALimitedRate(t *testing.T) {
 	assert.LessOrEqual(t, a.ChargeBytes(second, now), time.Duration(0))
 	assert.Positive(t, a.ChargeBytes(second, now))
 	assert.Zero(t, table.Enter("ops").ChargeBytes(10*second, now))
+}
+
+func TestReconnectingKeepsTheDebtAmongManyPrincipals(t *testing.T) {
+	table, now := fairshare.New(fairshare.DefaultLimits(), func(string) bool { return false }), time.Unix(1000, 0)
+	debtor := table.Enter("debtor")
+	wait := debtor.ChargeBytes(10<<20, now)
+	debtor.Leave()
+	for i := range 2000 {
+		table.Enter(strconv.Itoa(i)).Leave()
+	}
+	assert.Equal(t, wait, table.Enter("debtor").ChargeBytes(0, now))
 }

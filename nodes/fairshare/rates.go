@@ -34,7 +34,7 @@ var (
 	workLimit = ratelimit.Limit{PerSecond: 1.0 / workShare, Burst: workBurst.Seconds()}
 )
 
-// pruneThreshold is the number of principals at which the node forgets what those without connections have spent.
+// pruneThreshold is the number of principals at which the node forgets those without connections or debt.
 const pruneThreshold = 1024
 
 // spent holds the token buckets of a principal. They outlive its connections.
@@ -46,13 +46,17 @@ type spent struct {
 	usual atomic.Int64
 }
 
+func (s *spent) overdrawn() bool {
+	return s.arrived.Overdrawn() || s.overhead.Overdrawn() || s.done.Overdrawn()
+}
+
 // spentBy is called with t.mu held.
 func (t *Table) spentBy(principal string) *spent {
-	if len(t.spent) >= pruneThreshold {
-		maps.DeleteFunc(t.spent, func(principal string, _ *spent) bool { return t.of[principal] == nil })
-	}
 	s := t.spent[principal]
 	if s == nil {
+		if len(t.spent) >= pruneThreshold {
+			maps.DeleteFunc(t.spent, func(principal string, s *spent) bool { return t.of[principal] == nil && !s.overdrawn() })
+		}
 		s = new(spent)
 		t.spent[principal] = s
 	}

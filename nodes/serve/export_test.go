@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"context"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -13,7 +14,7 @@ func fixedWall() time.Time { return time.Date(2030, time.January, 1, 0, 0, 0, 0,
 func parsed(f *lockstepv1.ClientFrame, principal string) (q *request, violation string) {
 	c := &Caller{server: &Server{id: Identity{Cluster: "test"}}, conn: &conn{key: connKey{principal: principal}}}
 	c.server.clocks.Wall = fixedWall
-	q = &request{Caller: c, id: max(f.GetId(), 1), row: rowOf(f), frame: f}
+	q = &request{Caller: c, ctx: context.Background(), id: max(f.GetId(), 1), row: rowOf(f), frame: f}
 	return q, q.parse()
 }
 

@@ -41,16 +41,17 @@ const (
 // the processors, so that the node's other work can continue.
 func maxConcurrentLarge() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
-// sleep waits for d. It returns false if ctx ends first.
+// sleep waits for d, and reports whether ctx is still active. Every limit waits here, and a caller
+// that gets false must drop its work: otherwise canceling a request would skip the wait.
 func (s *Server) sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
-		return true
+		return ctx.Err() == nil
 	}
 	timer := s.clocks.Mono.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():
-		return true
+		return ctx.Err() == nil
 	case <-ctx.Done():
 		return false
 	}
@@ -65,7 +66,7 @@ func (q *request) waitForShare() (counted time.Duration, ok bool) {
 	}
 	wait, counted := q.conn.account.ReserveWork(q.server.clocks.Mono.Now())
 	if !q.server.sleep(q.ctx, wait) { // clients that give up must not delay those of the same principal that ask again
-		q.conn.account.SettleWork(0, counted, q.server.clocks.Mono.Now())
+		q.refund(counted)
 		return 0, false
 	}
 	return counted, true
@@ -77,10 +78,12 @@ func (q *request) respondLarge(counted time.Duration) {
 	s := q.server
 	q.responding.Lock()
 	defer q.responding.Unlock()
-	operator := q.operator()
-	q.acquireLargeSlot(operator)
+	if !q.acquireLargeSlot() {
+		q.refund(counted)
+		return
+	}
 	q.turn = &turn{slots: s.largeSlots, clock: s.clocks.Mono, principal: q.Principal(), began: s.clocks.Mono.Now(), counted: counted}
-	if !operator {
+	if !q.operator() {
 		q.turn.account = q.conn.account
 	}
 	defer q.turn.end()
@@ -96,21 +99,40 @@ func (q *request) respondLarge(counted time.Duration) {
 	}
 }
 
-// acquireLargeSlot waits until the node may prepare a large reply. The caller must release the slot.
-func (q *request) acquireLargeSlot(operator bool) {
-	s := q.server
-	for {
-		s.largeSlots.Acquire(q.Principal())
-		if operator || q.shared != nil {
-			return
+// acquireLargeSlot waits until the node may prepare a large reply. It returns false if the request
+// ends first. Otherwise the caller must release the slot.
+func (q *request) acquireLargeSlot() bool {
+	for q.awaitNoDebt() {
+		q.server.largeSlots.Acquire(q.Principal())
+		if q.ctx.Err() == nil && q.workDebt() <= 0 {
+			return true
 		}
-		behind := q.conn.account.WorkDebt(s.clocks.Mono.Now())
-		if behind <= 0 || q.ctx.Err() != nil {
-			return
-		}
-		s.largeSlots.Release()
-		s.sleep(q.ctx, behind)
+		q.server.largeSlots.Release()
 	}
+	return false
+}
+
+// awaitNoDebt waits until the principal has paid for its earlier requests, which may have cost more
+// than waitForShare estimated. It returns false if the request ends first.
+func (q *request) awaitNoDebt() bool {
+	for q.server.sleep(q.ctx, q.workDebt()) {
+		if q.workDebt() <= 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (q *request) workDebt() time.Duration {
+	if q.operator() || q.shared != nil {
+		return 0
+	}
+	return q.conn.account.WorkDebt(q.server.clocks.Mono.Now())
+}
+
+// refund returns the estimate from waitForShare for a request that did no work.
+func (q *request) refund(counted time.Duration) {
+	q.conn.account.SettleWork(0, counted, q.server.clocks.Mono.Now())
 }
 
 // unread returns a function that counts what the clients of a principal have not read.

@@ -130,6 +130,9 @@ func (c *Caller) handleNext(ctx context.Context, frames *transport.FrameReader) 
 	if err != nil {
 		return err
 	}
+	if ctx.Err() != nil { // no limit pauses a closed connection, so its buffered requests are dropped
+		return context.Cause(ctx)
+	}
 	request := new(lockstepv1.ClientFrame)
 	if err := transport.DecodeRequest(payload, request); err != nil {
 		c.problem(0, invalid("invalid request: %v", err))

@@ -59,6 +59,27 @@ func TestLargeAnswersAreNotMadeInARow(t *testing.T) {
 	})
 }
 
+func TestCancelingDoesNotSkipTheWaitForTheShare(t *testing.T) {
+	for _, class := range []cost{large, bySearchTime} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			q := paced(t)(ctx)
+			q.row = &row{cost: class, consistency: statusCollected, response: func(*request) { t.Errorf("cost %d: the read ran", class) }}
+			fresh := make(chan struct{})
+			q.server.statusCache.running = fresh
+			go func() { // the debt arises after waitForShare
+				synctest.Wait()
+				for range 10 {
+					q.conn.account.SettleWork(50*time.Millisecond, 0, mono.Now())
+				}
+				close(fresh)
+			}()
+			q.read()
+		})
+	}
+}
+
 // Clients that give up do not pay for what the node has not done.
 func TestAnswersThatNobodyAwaitsCostNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

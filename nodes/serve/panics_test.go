@@ -41,7 +41,7 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	assert.False(t, (&request{Caller: c, id: 1, row: buggy}).precheck())
 	rejected(1)
 	for id := uint64(2); id < 4; id++ {
-		(&request{Caller: c, id: id, row: buggy}).respondLarge(0)
+		(&request{Caller: c, ctx: t.Context(), id: id, row: buggy}).respondLarge(0)
 		rejected(id)
 	}
 }

@@ -91,7 +91,7 @@ func (q *request) read() {
 	}
 	switch problem := q.awaitFresh(); {
 	case problem != nil:
-		q.conn.account.SettleWork(0, counted, q.server.clocks.Mono.Now())
+		q.refund(counted)
 		q.fail(problem)
 	case isSearch(q.frame):
 		q.respondToSearch(counted)
@@ -100,7 +100,9 @@ func (q *request) read() {
 	case class == large:
 		q.respondLarge(counted)
 	case class == bySearchTime:
-		q.respondToRead()
+		if q.awaitNoDebt() {
+			q.respondToRead()
+		}
 		q.conn.account.SettleWork(q.searched, counted, q.server.clocks.Mono.Now())
 	default:
 		q.respondToRead()

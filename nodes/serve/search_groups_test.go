@@ -32,7 +32,7 @@ func TestEqualSearchesShareAnAnswerThatHasNotBegun(t *testing.T) {
 			defer c.out.end(io.ErrClosedPipe)
 			responses = append(responses, transport.NewFrameReader(in, transport.MaxFrame))
 			f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: s.prefix}}}
-			go (&request{Caller: c, id: uint64(i + 1), row: searches, frame: f}).respondToSearch(0)
+			go (&request{Caller: c, ctx: t.Context(), id: uint64(i + 1), row: searches, frame: f}).respondToSearch(0)
 			synctest.Wait()
 		}
 		close(proceed)

@@ -23,7 +23,7 @@ const (
 	// maxListings is how many listings the watches of a principal may read at once. The node keeps the old version of
 	// everything that changes while a client reads a listing, which may take hours.
 	maxListings = 4
-	// pruneThreshold is the number of principals at which those without streams are forgotten.
+	// pruneThreshold is the number of principals at which those without streams or debt are forgotten.
 	pruneThreshold = 1024
 )
 
@@ -42,7 +42,7 @@ type workload struct {
 	working chan struct{}
 	// listing has an element for each listing that a client reads.
 	listing chan struct{}
-	// streams is guarded by workLimiter.mu, and the other fields by working.
+	// workLimiter.mu guards the remaining fields.
 	streams int
 	// bucket counts seconds of CPU time. It has been credited with eventWork for all events before event.
 	bucket ratelimit.TokenBucket
@@ -61,7 +61,7 @@ func (p *workLimiter) enter(principal string) *workload {
 	if w == nil {
 		if len(p.of) >= pruneThreshold {
 			for other, w := range p.of {
-				if w.streams == 0 {
+				if w.streams == 0 && !w.bucket.Overdrawn() {
 					delete(p.of, other)
 				}
 			}
@@ -77,6 +77,9 @@ func (p *workLimiter) leave(w *workload) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w.streams--
+	if w.streams == 0 {
+		delete(p.pausing, w)
+	}
 }
 
 // spend adds work. It returns how long the watches of the principal have to pause before they continue at an event.

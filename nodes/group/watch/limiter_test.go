@@ -1,10 +1,16 @@
 package watch
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
 // work lets a principal's watches work without a break for a while, and returns how much they have done.
@@ -57,4 +63,21 @@ func TestMarks(t *testing.T) {
 	marksOf("/a/b/c", func(m uint16) { seen = append(seen, m) })
 	assert.Equal(t, []uint16{markOf("/a"), markOf("/a/b"), markOf("/a/b/c")}, seen)
 	marksOf("", func(uint16) { t.Error("an event without a path") })
+}
+
+func TestDisconnectingDuringAPauseStartsNoWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hub, err := New(DefaultConfig())
+		require.NoError(t, err)
+		p := newPump(hub, Deps{Clock: clockwork.NewRealClock()}, nil)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		p.closed = ctx.Done()
+		p.beginSlice()
+		p.work = time.Second
+		orders := make(chan *lockstepv1.WatchRequest, 1)
+		orders <- &lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Confirm{}}
+		p.next(orders, nil)
+		assert.Zero(t, p.confirmation.owed, "the request was handled")
+	})
 }

@@ -180,9 +180,12 @@ func (p *pump) run(ctx context.Context, orders <-chan *lockstepv1.WatchRequest) 
 	defer p.hub.limiter.leave(p.load)
 	p.closed = ctx.Done()
 	p.beginSlice()
-	defer p.endSlice()
+	defer func() {
+		p.endSlice()
+		p.hub.limiter.spend(p.load, p.work, p.deps.Clock.Now(), p.cursor) // the principal's next stream pays
+	}()
 	p.startInitial()
-	for p.advance() == nil && p.confirm() == nil {
+	for p.broken == nil && p.advance() == nil && p.confirm() == nil {
 		p.next(orders, progress.Chan())
 		if p.finished {
 			p.dst.CloseWrite()
@@ -230,7 +233,9 @@ func (p *pump) next(orders <-chan *lockstepv1.WatchRequest, progress <-chan time
 		p.broken = errStopped
 	}
 	p.beginSlice()
-	do()
+	if p.broken == nil {
+		do()
+	}
 }
 
 // more returns a channel that is closed when further events exist. It returns nil if the stream has
@@ -348,7 +353,8 @@ func (p *pump) flush() error {
 	return err
 }
 
-// beginSlice waits until the stream may work.
+// beginSlice waits until the stream may work. If the connection ends first, it sets broken, and the
+// caller must do no further work.
 func (p *pump) beginSlice() {
 	p.load.working <- struct{}{}
 	if pause := p.hub.limiter.spend(p.load, p.work+sliceWork, p.deps.Clock.Now(), p.cursor); pause > 0 {
