@@ -20,6 +20,7 @@ import (
 
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 )
 
@@ -87,6 +88,8 @@ func (p pipe) CertificatePeer() (transport.Peer, error) {
 
 func (pipe) MarkAuthenticated() {}
 func (pipe) Report(error)       {}
+
+func (pipe) Throttle(context.Context, authn.Cost) bool { return true }
 
 func dial(s *Server, principal string) net.Conn {
 	near, far := net.Pipe()

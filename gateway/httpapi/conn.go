@@ -29,6 +29,7 @@ type clientConn struct {
 	// renewAt is when responses start asking the client to reconnect, so that certificate expiry
 	// interrupts no request. It is zero without a client certificate.
 	renewAt time.Time
+	opened  time.Time
 	// rejectedBefore is set once a request on this connection has been rejected; see closeAfter.
 	rejectedBefore atomic.Bool
 	// uncharged counts the requests in progress that are not charged to any principal.
@@ -55,27 +56,31 @@ func connOf(r *http.Request) *clientConn { return r.Context().Value(connKey{}).(
 // maxUncharged limits the requests per connection that are waiting for a password check, or for the client to read a rejection.
 const maxUncharged = 32
 
-// respondAndClose sends a response that is not charged to any principal, and closes the connection. The node's limit on
-// handshakes therefore also limits these responses. An HTTP/2 connection on which others have logged in stays, and pays from its
-// budget: a proxy fails the requests that cross a GOAWAY.
-func respondAndClose(w http.ResponseWriter, r *http.Request, write func()) {
+// respondUncharged sends a response that is not charged to any principal.
+func respondUncharged(w http.ResponseWriter, r *http.Request, write func()) {
 	cc := connOf(r)
 	defer cc.uncharged.Add(-1)
 	if cc.uncharged.Add(1) > maxUncharged {
 		cc.spent.Add(requestCredit)
 		panic(http.ErrAbortHandler)
 	}
+	control := http.NewResponseController(w)
+	_ = control.SetWriteDeadline(cc.clock.Now().Add(readTimeout))
+	if r.ProtoMajor > 1 {
+		defer control.Flush() //nolint:errcheck // fails only if the client is gone
+	}
+	write()
+}
+
+// closeOrCharge closes the connection after the response, so the limit on handshakes also limits
+// such responses. An HTTP/2 connection on which others have logged in stays, and pays from its
+// budget: a proxy fails the requests that cross a GOAWAY.
+func (cc *clientConn) closeOrCharge(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor > 1 && cc.inUse() {
 		cc.spent.Add(requestCredit)
 	} else {
 		cc.closeAfter(w, r.ProtoMajor > 1)
 	}
-	if r.ProtoMajor > 1 { // otherwise the connection has a deadline
-		control := http.NewResponseController(w)
-		_ = control.SetWriteDeadline(cc.clock.Now().Add(readTimeout))
-		defer control.Flush() //nolint:errcheck // fails only if the client is gone
-	}
-	write()
 }
 
 // inUse reports whether the connection's last caller has not ended.

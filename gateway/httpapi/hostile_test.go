@@ -139,6 +139,28 @@ func TestRejectionsDoNotEndASharedConnection(t *testing.T) {
 	})
 }
 
+func TestAnonymousRequestsCostAProxyNoHandshakes(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		conn := dial(b.servers["n1"], "")
+		defer conn.Close()
+		in := bufio.NewReader(conn)
+		closes := func(header string) bool {
+			fmt.Fprintf(conn, "POST /lockstep.v1.LeaseService/Acquire HTTP/1.1\r\nHost: n\r\n%s\r\nContent-Length: 2\r\n\r\n{}", header)
+			response, err := http.ReadResponse(in, nil)
+			require.NoError(t, err)
+			require.NoError(t, response.Body.Close())
+			return response.Close
+		}
+		for range 200 {
+			for _, header := range []string{"Accept: */*", "Authorization: Bearer wrong", "Origin: https://other.example"} {
+				require.False(t, closes(header), header)
+			}
+		}
+		clock.Sleep(6 * time.Second)
+		require.True(t, closes("Accept: */*"), "the login timeout must not interrupt the next user's request")
+	})
+}
+
 // A load balancer chooses another node only for a new connection.
 func TestNodeWithoutALeaderClosesTheConnection(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"connectrpc.com/connect"
+
+	"lockstep/transport/authn"
 )
 
 // handleCORS rejects requests from other origins that are not configured, and answers preflight requests. It returns false if it has
@@ -16,7 +18,7 @@ func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 		return true
 	}
 	if len(origins) > 1 || !slices.Contains(s.cfg.Origins, origins[0]) {
-		reject(w, r, failure(connect.CodePermissionDenied, "not_permitted",
+		rejectAnonymous(w, r, failure(connect.CodePermissionDenied, "not_permitted",
 			"web pages from %.100q may not use this API: an operator can add them to http.origins", origins[0]))
 		return false
 	}
@@ -32,7 +34,7 @@ func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	h.Set("Access-Control-Allow-Methods", "GET, POST")
 	h.Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
 	h.Set("Access-Control-Max-Age", "3600")
-	respondAndClose(w, r, func() { w.WriteHeader(http.StatusNoContent) })
+	respondAnonymous(w, r, authn.CostRejection, func(bool) { w.WriteHeader(http.StatusNoContent) })
 	return false
 }
 

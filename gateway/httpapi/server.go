@@ -23,6 +23,7 @@ import (
 	"lockstep/nodes/group/watch"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
+	"lockstep/transport/authn"
 )
 
 const (
@@ -61,6 +62,8 @@ type Conn interface {
 	MarkAuthenticated()
 	// Report logs that the client was rejected.
 	Report(why error)
+	// Throttle delays a response to an unauthenticated request, and reports whether it fits the budget.
+	Throttle(ctx context.Context, cost authn.Cost) bool
 }
 
 // Config configures a Server.
@@ -77,7 +80,6 @@ type Server struct {
 	routes   map[string]route
 	http     *http.Server
 	listener listener
-	pages    pageBudget
 }
 
 // route is the handler and the limits for one URL path.
@@ -121,7 +123,7 @@ func (s *Server) Serve(conn Conn) {
 	// net/http sets no deadline until it knows the protocol, so a silent peer could keep the connection forever.
 	_ = conn.SetReadDeadline(s.clock.Now().Add(readTimeout)) // fails only if the connection is closed
 	cc := &clientConn{
-		Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String(),
+		Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String(), opened: s.clock.Now(),
 		loggedIn: make(chan struct{}), done: make(chan struct{}),
 	}
 	if peer, err := conn.CertificatePeer(); err == nil && !peer.Expires.IsZero() {
@@ -143,7 +145,7 @@ func (s *Server) Close() {
 // serve handles every request. It reads no body before it has authenticated the client, checked its permissions and reserved the memory.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if webui.Requested(r) {
-		s.serveUI(w, r)
+		serveUI(w, r)
 		return
 	}
 	if !s.handleCORS(w, r) {
@@ -152,6 +154,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	arrived := s.clock.Now()
 	c, err := connOf(r).newCall(w, r)
 	defer s.measure(w, r, c, arrived)
+	if connect.CodeOf(err) == connect.CodeUnauthenticated {
+		rejectAnonymous(w, r, err)
+		return
+	}
 	if err != nil {
 		reject(w, r, err)
 		return
@@ -289,7 +295,10 @@ func (s *Server) route(r *http.Request) (route, error) {
 
 // reject responds with an error, and closes the connection.
 func reject(w http.ResponseWriter, r *http.Request, err error) {
-	respondAndClose(w, r, func() { writeError(w, r, err) })
+	respondUncharged(w, r, func() {
+		connOf(r).closeOrCharge(w, r)
+		writeError(w, r, err)
+	})
 }
 
 // recoverPanics logs a panic in a handler as an error, and aborts only that request.

@@ -189,8 +189,9 @@ func TestUnauthenticatedPeerCannotKeepAnHTTP2Connection(t *testing.T) {
 			watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", watchSet(""), via)
 			require.False(t, watch.Receive())
 			require.Equal(t, connect.CodeUnauthenticated, connect.CodeOf(watch.Err()))
-			clock.Sleep(time.Second)
+			clock.Sleep(5 * time.Second)
 		}
+		u.want("401 unauthenticated", "Cluster/GetStatus", "{}")
 		require.Equal(t, 2, dials)
 	})
 }

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"fmt"
 	"log/slog"
@@ -23,6 +24,7 @@ import (
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 )
 
@@ -133,6 +135,8 @@ func (p pipe) CertificatePeer() (transport.Peer, error) {
 
 func (pipe) MarkAuthenticated() {}
 func (pipe) Report(error)       {}
+
+func (pipe) Throttle(context.Context, authn.Cost) bool { return true }
 
 func (b *bed) dial(principal, node string) *client {
 	near, far := net.Pipe()

@@ -10,6 +10,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 )
 
@@ -68,10 +69,10 @@ func (c *conn) allowUnauthenticated(first call) bool {
 	return first.noAuth && !c.closing
 }
 
-// dropUnauthenticated closes a connection that has sent too much without authenticating. Reporting it limits
-// how fast its host can reconnect.
+// dropUnauthenticated closes a connection that has sent too much without authenticating.
 func (c *conn) dropUnauthenticated() {
 	c.socket.Report(errors.New("it sent too much to the Redis port without logging in"))
+	c.socket.Throttle(c.server.running, authn.CostReconnect)
 	c.closeWith(c.authErr)
 }
 
@@ -112,6 +113,7 @@ func (c *conn) notAdmitted(rejected string, err error) error {
 	p := serve.ProblemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
 		c.socket.Report(err)
+		c.socket.Throttle(c.server.running, authn.CostReconnect) // libraries reconnect after a failed login
 		if meter := c.server.node.Meter(); meter != nil {
 			meter.LoginFailed(serve.ProtocolRedis)
 		}

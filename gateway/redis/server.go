@@ -15,6 +15,7 @@ import (
 	"lockstep/nodes/fairshare"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/clocks"
 )
 
@@ -40,6 +41,8 @@ type Conn interface {
 	MarkAuthenticated()
 	// Report logs that the client was rejected.
 	Report(why error)
+	// Throttle delays a response to an unauthenticated request, and reports whether it fits the budget.
+	Throttle(ctx context.Context, cost authn.Cost) bool
 }
 
 // Config configures a Server.

@@ -17,6 +17,7 @@ import (
 	"lockstep/nodes"
 	"lockstep/sim/sandbox"
 	"lockstep/transport"
+	"lockstep/transport/authn"
 )
 
 const (
@@ -130,6 +131,8 @@ func (v *gatewayConn) CertificatePeer() (transport.Peer, error) {
 
 func (*gatewayConn) MarkAuthenticated() {}
 func (*gatewayConn) Report(error)       {}
+
+func (*gatewayConn) Throttle(context.Context, authn.Cost) bool { return true }
 
 // redisConn takes its deadlines on the clock of its node.
 type redisConn struct {

@@ -35,6 +35,7 @@ type Authenticator struct {
 	rejections rejections
 	outdated   outdated
 	handshakes handshakes
+	anonymous  anonymousBudget
 	gateway    atomic.Pointer[func(*GatewayConn)]
 	// rejectedCertificates counts the calls of Report.
 	rejectedCertificates atomic.Uint64
@@ -45,7 +46,6 @@ type Authenticator struct {
 	tlsConns map[net.Conn]*Verified
 	// Until MarkAuthenticated, unauthenticated has the other GatewayConns with TLS, and plain those without.
 	unauthenticated, plain ratelimit.Lobby[netip.Prefix]
-	plainRejections        ratelimit.Tally[netip.Prefix]
 }
 
 // New returns an Authenticator.

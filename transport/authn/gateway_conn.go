@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -23,8 +22,6 @@ const (
 	maxUnauthenticated = 4 * maxHandshakes
 	// maxPlain is the same for GatewayConns without TLS, which cost less.
 	maxPlain = 4096
-	// maxPlainRejections is how many of those a host may have had rejected within handshakeWindow before its next ones are dropped.
-	maxPlainRejections = 2048
 )
 
 // Keeper is a connection that its transport may evict until Keep is called.
@@ -40,7 +37,8 @@ type GatewayConn struct {
 	certified *Verified
 	rejected  error
 	authTimer clockwork.Timer
-	reported  atomic.Bool
+	// done is closed by Close.
+	done chan struct{}
 	// lobby has the GatewayConn while it is unauthenticated. The Authenticator's mu guards it.
 	lobby *ratelimit.Lobby[netip.Prefix]
 	host  netip.Prefix
@@ -74,21 +72,14 @@ func (auth *Authenticator) AcceptTLS(a *Incoming, conn net.Conn, shown []*x509.C
 	return auth.startAuthTimer(c, maxUnauthenticated)
 }
 
-// AcceptPlain is like AcceptTLS for a connection without TLS. It has cost no handshake, so a host may open any number in a second, unless
-// they are rejected. Then AcceptPlain closes the connection and returns nil.
+// AcceptPlain is like AcceptTLS for a connection without TLS. It has cost no handshake, so a host may open any number in a second.
 func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
 	c := &GatewayConn{Conn: conn, auth: auth, rejected: certs.ErrNoCertificate, lobby: &auth.plain, host: HostOf(conn.RemoteAddr())}
-	auth.mu.Lock()
-	rejections := auth.plainRejections.Of[c.host]
-	auth.mu.Unlock()
-	if rejections >= maxPlainRejections {
-		_ = conn.Close()
-		return nil
-	}
 	return auth.startAuthTimer(c, maxPlain)
 }
 
 func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *GatewayConn {
+	c.done = make(chan struct{})
 	c.authTimer = auth.deps.Clock.AfterFunc(AuthTimeout, func() { _ = c.Conn.Close() })
 	if c.certified != nil {
 		c.mu.Lock() // the certificate may expire before trackTLS returns
@@ -116,17 +107,6 @@ func (c *GatewayConn) stopAuthTimer() bool {
 	return true
 }
 
-// countPlainRejection counts a rejected connection for one handshakeWindow. No handshakes bound the rate of these rejections.
-func (auth *Authenticator) countPlainRejection(host netip.Prefix) {
-	add := func(n int64) {
-		auth.mu.Lock()
-		defer auth.mu.Unlock()
-		auth.plainRejections.Add(host, n)
-	}
-	add(1)
-	auth.deps.Clock.AfterFunc(handshakeWindow, func() { add(-1) })
-}
-
 // CertificatePeer returns the identity in the peer's certificate, or an error of package certs.
 func (c *GatewayConn) CertificatePeer() (transport.Peer, error) {
 	if c.rejected != nil {
@@ -148,9 +128,8 @@ func (c *GatewayConn) MarkAuthenticated() {
 	c.authenticated = true
 }
 
-// Report tells the log and Deps.Rejected that the peer was rejected. Its host does not become suspect: it may be a proxy for many callers.
+// Report tells the log and Deps.Rejected that the peer was rejected.
 func (c *GatewayConn) Report(why error) {
-	c.reported.Store(true)
 	c.auth.logRejection(c.RemoteAddr(), why)
 }
 
@@ -167,8 +146,9 @@ func (c *GatewayConn) Read(p []byte) (int, error) {
 // Close implements net.Conn.
 func (c *GatewayConn) Close() error {
 	c.mu.Lock()
-	if c.stopAuthTimer() && c.incoming == nil && c.reported.Load() {
-		c.auth.countPlainRejection(c.host)
+	c.stopAuthTimer()
+	if !c.closed {
+		close(c.done)
 	}
 	if !c.closed && c.incoming != nil {
 		c.incoming.End()

@@ -1,6 +1,7 @@
 package authn_test
 
 import (
+	"context"
 	"io"
 	"net"
 	"testing"
@@ -41,23 +42,29 @@ func TestUnknownGatewayConnsAreFewAndBrief(t *testing.T) {
 	})
 }
 
-func TestOnlyRejectionsBoundTheRateOfPlainGatewayConns(t *testing.T) {
+func TestRejectionsDelayOnlyTheRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := clockwork.NewRealClock()
-		g := authn.New(authn.Deps{Clock: clock})
+		auth, began := authn.New(authn.Deps{Clock: clock}), clock.Now()
 		conn, _ := net.Pipe()
-		for _, rejected := range []bool{false, true} {
-			for range 2048 {
-				v := g.AcceptPlain(conn)
-				require.NotNil(t, v)
-				if rejected {
-					v.Report(io.EOF)
-				}
-				v.Close()
-			}
+		reject := func(ctx context.Context) bool {
+			c := auth.AcceptPlain(conn)
+			require.NotNil(t, c, "the next connection may have valid credentials")
+			defer c.Close()
+			c.Report(io.EOF)
+			return c.Throttle(ctx, authn.CostRejection)
 		}
-		require.Nil(t, g.AcceptPlain(conn))
-		clock.Sleep(2 * time.Second)
-		require.NotNil(t, g.AcceptPlain(conn))
+		for range 3 * 1024 {
+			require.True(t, reject(t.Context()))
+		}
+		require.InDelta(t, 2, clock.Since(began).Seconds(), 0.01)
+
+		canceled, cancel := context.WithCancel(t.Context())
+		cancel()
+		for range 20_000 {
+			require.False(t, reject(canceled), "canceling must not skip the wait")
+		}
+		require.False(t, reject(t.Context()), "the backlog is full")
+		require.True(t, reject(t.Context()), "the debt must not outlast the flood")
 	})
 }

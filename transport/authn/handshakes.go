@@ -19,8 +19,6 @@ const (
 	// have twice as many. Anybody who reaches the port can begin handshakes, and each takes the node about a millisecond and
 	// some kilobytes. Clients that all connect at once wait for each other anyway.
 	maxHandshakes = 256
-	// maxSuspect is the same for a host whose handshakes have failed and from which nobody has logged in lately.
-	maxSuspect = 16
 	// Attackers with many addresses can use all that up. A host that is not suspect may still have assured handshakes, until all hosts
 	// together have crowded. Hosts from which somebody has logged in share what is left up to crowdedForKnown, and keep their
 	// assured ones for maxHandshakes more.
@@ -30,8 +28,9 @@ const (
 	handshakeWindow = time.Second
 	// minHandshakeWait is how long a handshake waits at least if there are too many, and at most twice as long, so that those that begin
 	// together do not end together. Somebody who is rejected and connects again at once costs more than one who waits.
-	// The wait ends earlier if other handshakes of the host succeed.
+	// The wait ends as soon as the host has capacity, which is checked every advanceInterval.
 	minHandshakeWait = time.Second
+	advanceInterval  = 25 * time.Millisecond
 	// maxWaiting is the Weight of the handshakes of one host that may wait.
 	maxWaiting = maxHandshakes * int64(WeightQUIC)
 	// maxYielding is how many handshakes may start per pass through the scheduler's run queue.
@@ -64,11 +63,14 @@ type handshakes struct {
 	open, waiting ratelimit.Tally[netip.Prefix]
 	// queues has the waiting handshakes of each host, the oldest first.
 	queues map[netip.Prefix][]*Incoming
+	// advancing is set while a timer for the queues is pending.
+	advancing bool
 	// begun has the handshakes that count, and some that have succeeded, in the order in which they began.
 	begun []*handshake
 	// unfinished has the hosts where a handshake has failed, and proven those from which a peer has lately been connected.
 	unfinished, proven recentHosts
-	unauthenticated    ratelimit.TokenBucket
+	// Suspect hosts have their own unauthenticatedLimit, so that they cannot keep new hosts out.
+	unauthenticated, suspect ratelimit.TokenBucket
 	// nodes has the host at which each node was last seen. Its assured handshakes have no condition.
 	nodes map[string]netip.Prefix
 }
@@ -96,13 +98,19 @@ func (h *handshakes) mayBegin(host netip.Prefix) bool {
 	h.forget()
 	known := h.isKnown(host)
 	switch {
-	case !known && h.unfinished.has(host, h.clock.Now()):
-		return h.Fits(host, 1, maxSuspect)
 	case h.Fits(host, 1, maxHandshakes), known && h.Of[host] < maxHandshakes && h.Fits(host, 1, crowdedForKnown/2):
 		return true
+	case h.isSuspect(host):
+		return false
 	default:
 		return h.Of[host] < assured && (h.All < crowded || known && h.All < crowdedForKnown+maxHandshakes || h.hasNode(host))
 	}
+}
+
+// isSuspect reports whether a host has only failed lately. That lowers its priority among hosts, but
+// never its own limit, because it may be a proxy whose next client has valid credentials.
+func (h *handshakes) isSuspect(host netip.Prefix) bool {
+	return h.unfinished.has(host, h.clock.Now()) && !h.isKnown(host)
 }
 
 // isKnown reports whether a peer that has logged in vouches for a host. That may be a proxy for good and bad clients, and good clients

@@ -87,13 +87,11 @@ func TestHandshakesOfOneHostLeaveRoomForOthers(t *testing.T) {
 		fail()
 		began, _ = f.fill("[2001:db8::1]:1")
 		assert.Zero(t, began, "the rate is bounded, too")
+		synctest.Wait()
 		f.clock.Advance(handshakeWindow + time.Millisecond)
 		began, fail = f.fill("[2001:db8::1]:1")
-		assert.Equal(t, maxSuspect, began, "the host is suspect")
+		assert.Equal(t, maxHandshakes, began, "the host may be a proxy, so failures do not lower its limit")
 		fail()
-		f.clock.Advance(2*suspectFor + time.Millisecond)
-		began, _ = f.fill("[2001:db8::1]:1")
-		assert.Equal(t, maxHandshakes, began, "nobody is suspect forever")
 	})
 }
 
@@ -114,8 +112,15 @@ func TestStrangersFromManyHosts(t *testing.T) {
 			began, _ := f.fill(host(n))
 			all += began
 		}
-		assert.Less(t, all, 2*maxSuspect)
-		f.connect("192.0.2.1:1")
+		assert.Less(t, all, 2*maxHandshakes)
+		for range all {
+			_, _ = (&Incoming{all: f.handshakes, host: netip.MustParsePrefix("127.0.0.1/32")}).pace()
+		}
+		a, _, err := f.begin("192.0.2.1:1")
+		require.NoError(t, err)
+		wait, err := a.pace()
+		require.NoError(t, err)
+		assert.Zero(t, wait)
 	})
 }
 
@@ -249,16 +254,12 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 		assert.Len(t, all, maxHandshakes, "a host leaves room for the next one")
 		_, other := waits("192.0.2.2:1")
 		require.NoError(t, <-other, "another host need not wait")
-		f.clock.Advance(2 * minHandshakeWait)
-		rejected := 0
-		for _, proceeded := range all {
-			if err := <-proceeded; err != nil {
-				require.ErrorIs(t, err, errManyHandshakes)
-				rejected++
-			}
-		}
-		assert.Equal(t, maxHandshakes-maxSuspect, rejected, "the host is suspect")
+		f.clock.Advance(handshakeWindow)
 		_, last := waits("192.0.2.1:1")
+		f.clock.Advance(handshakeWindow / 2)
+		for _, proceeded := range all {
+			require.NoError(t, <-proceeded, "a later handshake must not overtake")
+		}
 		close(closed)
 		require.ErrorIs(t, <-last, errManyHandshakes)
 		assert.Empty(t, f.waiting.Of)
@@ -309,8 +310,7 @@ func TestHealthCheckMakesNoSuspect(t *testing.T) {
 		a.Withdraw()
 		end()
 		synctest.Wait()
-		began, _ := f.fill("192.0.2.1:1")
-		assert.Equal(t, maxHandshakes, began)
+		assert.False(t, f.isSuspect(a.host))
 	})
 }
 

@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"slices"
 	"time"
+
+	"lockstep/internal/ratelimit"
 )
 
 // Weight is the cost of a waiting handshake, proportional to its memory.
@@ -32,8 +34,8 @@ type Incoming struct {
 	began               *handshake
 	ready               chan struct{}
 	accepted, withdrawn bool
-	// paced is set if the handshake has counted towards unauthenticatedLimit.
-	paced bool
+	// paced is the bucket in which the handshake has counted towards unauthenticatedLimit, or nil.
+	paced *ratelimit.TokenBucket
 }
 
 // BeginHandshake counts a connection before its handshake. ctx ends with the connection, or see End. verified says that the peer has
@@ -43,6 +45,7 @@ func (auth *Authenticator) BeginHandshake(ctx context.Context, from net.Addr, ve
 	a := &Incoming{all: h, ctx: ctx, host: HostOf(from), verified: verified, weight: weight}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.advance(a.host) // a peer that reconnects in a loop must not overtake others behind its address
 	a.began = h.begin(a.host)
 	if a.began == nil {
 		if !h.waiting.Fits(a.host, int64(weight), maxWaiting) {
@@ -129,13 +132,16 @@ func (a *Incoming) pace() (time.Duration, error) {
 	if h.isKnown(a.host) {
 		return 0, nil
 	}
-	now := h.clock.Now()
-	if unauthenticatedLimit().TimeFor(1-h.unauthenticated.Tokens(unauthenticatedLimit(), now)) > minHandshakeWait {
+	now, bucket := h.clock.Now(), &h.unauthenticated
+	if h.isSuspect(a.host) {
+		bucket = &h.suspect
+	}
+	if unauthenticatedLimit().TimeFor(1-bucket.Tokens(unauthenticatedLimit(), now)) > minHandshakeWait {
 		a.withdrawn = true // the peer is not to blame
 		return minHandshakeWait, errManyHandshakes
 	}
-	a.paced = true
-	return h.unauthenticated.Take(unauthenticatedLimit(), 1, now), nil
+	a.paced = bucket
+	return bucket.Take(unauthenticatedLimit(), 1, now), nil
 }
 
 // awaitCapacity waits until the handshake fits into the limits of its host.
@@ -146,6 +152,9 @@ func (a *Incoming) awaitCapacity(giveUp <-chan struct{}) error {
 	h := a.all
 	timer := h.clock.NewTimer(minHandshakeWait + rand.N(minHandshakeWait))
 	defer timer.Stop()
+	h.mu.Lock()
+	h.scheduleAdvance()
+	h.mu.Unlock()
 	select {
 	case <-a.ready:
 	case <-timer.Chan():
@@ -153,9 +162,8 @@ func (a *Incoming) awaitCapacity(giveUp <-chan struct{}) error {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if a.leaveQueue() {
-		a.began = h.begin(a.host)
-	}
+	h.advance(a.host)
+	a.leaveQueue()
 	if a.began == nil {
 		return errManyHandshakes
 	}
@@ -183,8 +191,8 @@ func (a *Incoming) accept() {
 		return // End may have run
 	}
 	a.accepted = true
-	if a.paced {
-		h.unauthenticated.Take(unauthenticatedLimit(), -1, h.clock.Now())
+	if a.paced != nil {
+		a.paced.Take(unauthenticatedLimit(), -1, h.clock.Now())
 	}
 	h.succeed(a.began)
 	h.advance(a.host)
@@ -202,6 +210,23 @@ func (h *handshakes) advance(host netip.Prefix) {
 	}
 }
 
+// scheduleAdvance passes the capacity of expired handshakes on for as long as any are waiting.
+func (h *handshakes) scheduleAdvance() {
+	if h.advancing || len(h.queues) == 0 {
+		return
+	}
+	h.advancing = true
+	h.clock.AfterFunc(advanceInterval, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		for host := range h.queues {
+			h.advance(host)
+		}
+		h.advancing = false
+		h.scheduleAdvance()
+	})
+}
+
 // End must be called once when the connection has ended, if the context of BeginHandshake never ends.
 func (a *Incoming) End() {
 	h := a.all
@@ -217,12 +242,12 @@ func (a *Incoming) End() {
 	}
 }
 
-// leaveQueue reports whether the handshake was still waiting. The caller holds all.mu.
-func (a *Incoming) leaveQueue() bool {
+// leaveQueue ends the handshake's wait, if any. The caller holds all.mu.
+func (a *Incoming) leaveQueue() {
 	h := a.all
 	i := slices.Index(h.queues[a.host], a)
 	if i < 0 {
-		return false
+		return
 	}
 	h.queues[a.host] = slices.Delete(h.queues[a.host], i, i+1)
 	if len(h.queues[a.host]) == 0 {
@@ -230,5 +255,4 @@ func (a *Incoming) leaveQueue() bool {
 	}
 	h.waiting.Add(a.host, -int64(a.weight))
 	close(a.ready)
-	return true
 }

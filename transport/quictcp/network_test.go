@@ -173,7 +173,7 @@ func TestClientIsToldThatThereAreTooManyHandshakes(t *testing.T) {
 			_, err := newParty(t, via, home.Client(t, "alice")).Dial(limited(t), listener.Addr())
 			dialed <- err
 		}()
-		require.NoError(t, clock.BlockUntilContext(limited(t), 1))
+		require.NoError(t, clock.BlockUntilContext(limited(t), 2)) // the timers of the handshake and its queue
 		clock.Advance(time.Minute)
 		err := <-dialed
 		require.ErrorIs(t, err, transport.ErrBusy)
@@ -190,7 +190,7 @@ func TestClosingAListenerEndsTheWaitOfHandshakes(t *testing.T) {
 		defer clock.Advance(time.Minute)
 		listener := listen(t, server, "127.0.0.1:0")
 		go alice.Dial(limited(t), listener.Addr())
-		require.NoError(t, clock.BlockUntilContext(limited(t), 1))
+		require.NoError(t, clock.BlockUntilContext(limited(t), 2)) // the timers of the handshake and its queue
 		closed := make(chan error, 1)
 		go func() { closed <- listener.Close() }()
 		select {

@@ -91,16 +91,15 @@ func (p *port) admit(ctx context.Context, s *socket) {
 		return
 	}
 	switch v := p.Auth.AcceptPlain(blocking{s}); {
-	case v == nil:
 	case !p.inside(s):
-		p.reject(v, s, ErrOutside)
+		p.reject(ctx, v, s, ErrOutside)
 	case p.Plain:
 		if p.Anonymous {
 			v.MarkAuthenticated()
 		}
 		p.Serve(v)
 	default:
-		p.reject(v, s, ErrPlain)
+		p.reject(ctx, v, s, ErrPlain)
 	}
 }
 
@@ -121,9 +120,10 @@ func (p *port) firstByte(s *socket) (byte, error) {
 func (p *port) inside(s *socket) bool { return len(p.From) == 0 || within(p.From, s.RemoteAddr()) }
 
 // reject reads on until the peer closes, or the GatewayConn's time is up. Unread bytes would cause a reset, which discards the response.
-func (p *port) reject(v *authn.GatewayConn, s *socket, why error) {
+func (p *port) reject(ctx context.Context, v *authn.GatewayConn, s *socket, why error) {
 	defer v.Close()
 	v.Report(why)
+	v.Throttle(ctx, authn.CostRejection)
 	_, _ = io.WriteString(v, p.Rejection(why))
 	s.closeWrite()
 	_, _ = io.CopyN(io.Discard, v, maxHandshake)

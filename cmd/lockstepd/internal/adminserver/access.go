@@ -74,21 +74,34 @@ func readToken(path string) (string, error) {
 
 // protect returns a handler that authenticates all requests except those for the open paths. It rejects what a browser
 // sends for the pages of others.
+//
+// Rejected, anonymous and authenticated requests are paced separately, so that they cannot delay
+// each other even if they share an address.
 func (a Access) protect(next http.Handler, open []string) http.Handler {
+	rejected, anonymous, authenticated := newPacer(), newPacer(), newPacer()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		reject := func(err error, status int) {
+			rejected.wait(r)
+			http.Error(w, err.Error(), status)
+		}
 		if err := checkSite(r); err != nil {
-			http.Error(w, err.Error(), http.StatusForbidden)
+			reject(err, http.StatusForbidden)
 			return
 		}
 		if a.Public || slices.Contains(open, r.URL.Path) {
 			if err := a.checkHost(r); err != nil {
-				http.Error(w, err.Error(), http.StatusForbidden)
+				reject(err, http.StatusForbidden)
 				return
 			}
-		} else if err := a.check(r); err != nil {
-			w.Header().Set("WWW-Authenticate", `Bearer realm="lockstep"`)
-			http.Error(w, err.Error(), http.StatusUnauthorized)
-			return
+			anonymous.wait(r)
+		} else {
+			if err := a.check(r); err != nil {
+				w.Header().Set("WWW-Authenticate", `Bearer realm="lockstep"`)
+				reject(err, http.StatusUnauthorized)
+				return
+			}
+			markAuthenticated(r.Context())
+			authenticated.wait(r)
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -1,6 +1,8 @@
 package adminserver
 
 import (
+	"context"
+	"crypto/tls"
 	"net"
 	"net/netip"
 	"sync"
@@ -17,7 +19,14 @@ type limitListener struct {
 	most int
 
 	mu   sync.Mutex
-	open ratelimit.Lobby[netip.Prefix]
+	open ratelimit.Lobby[source]
+}
+
+// source groups connections for eviction. A host's authenticated connections count separately, so
+// that anonymous users of the same proxy evict only each other.
+type source struct {
+	host          netip.Prefix
+	authenticated bool
 }
 
 type conn struct {
@@ -25,6 +34,31 @@ type conn struct {
 	listener *limitListener
 	// untrack is used only by the goroutine that serves the connection.
 	untrack func()
+	// cancel ends the connection's requests. net/http does not notice a close while a body is unread.
+	cancel context.CancelFunc
+}
+
+type connKey struct{}
+
+// connContext runs on the goroutine that calls Accept, before the connection can be evicted.
+func connContext(ctx context.Context, accepted net.Conn) context.Context {
+	if secure, is := accepted.(*tls.Conn); is {
+		accepted = secure.NetConn()
+	}
+	c := accepted.(*conn)
+	ctx, c.cancel = context.WithCancel(context.WithValue(ctx, connKey{}, c))
+	return ctx
+}
+
+// markAuthenticated records that a request on the connection had valid credentials.
+func markAuthenticated(ctx context.Context) {
+	c := ctx.Value(connKey{}).(*conn)
+	l := c.listener
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.open.Leave(c) {
+		l.open.Enter(c, source{host: authn.HostOf(c.RemoteAddr()), authenticated: true}, l.most)
+	}
 }
 
 // Accept implements net.Listener.
@@ -36,7 +70,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	}
 	c := &conn{Conn: accepted, listener: l}
 	l.mu.Lock()
-	evicted := l.open.Enter(c, authn.HostOf(c.RemoteAddr()), l.most)
+	evicted := l.open.Enter(c, source{host: authn.HostOf(c.RemoteAddr())}, l.most)
 	l.mu.Unlock()
 	if evicted != nil {
 		_ = evicted.Close()
@@ -49,5 +83,6 @@ func (c *conn) Close() error {
 	c.listener.mu.Lock()
 	c.listener.open.Leave(c)
 	c.listener.mu.Unlock()
+	c.cancel()
 	return c.Conn.Close()
 }

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"sync"
 	"time"
 )
 
@@ -17,7 +16,7 @@ const (
 	// acceptPause is the shortest time between two connections. It bounds the CPU time that
 	// handshakes can take.
 	acceptPause = time.Millisecond
-	// requestPause is the same for two requests, also for those that are rejected. A connection has one request at a time, so
+	// requestPause is the same for two requests of one pacer. A connection has one request at a time, so
 	// a probe waits for at most MaxConnections of these pauses.
 	requestPause = 4 * time.Millisecond
 	// requestTimeout bounds the time to read a request, idleTimeout the time between two requests, and
@@ -49,7 +48,7 @@ func New(cfg Config, handler http.Handler, logger *slog.Logger) *Server {
 	only := new(http.Protocols)
 	only.SetHTTP1(true) // HTTP/2 has many requests in one connection, which the bounds do not count
 	return &Server{http.Server{
-		Handler: rateLimited(cfg.Access.protect(handler, cfg.Open)), TLSConfig: cfg.TLS, Protocols: only,
+		Handler: cfg.Access.protect(handler, cfg.Open), ConnContext: connContext, TLSConfig: cfg.TLS, Protocols: only,
 		ReadTimeout: requestTimeout, ReadHeaderTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: maxHeader, ConnState: cfg.trackState,
 		// An unauthenticated peer can cause an error with each connection.
@@ -71,17 +70,29 @@ func (cfg Config) trackState(accepted net.Conn, state http.ConnState) {
 	}
 }
 
-// rateLimited lets requests begin one after the other, with requestPause between them.
-func rateLimited(next http.Handler) http.Handler {
-	var mu sync.Mutex
-	var last time.Time
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mu.Lock()
-		time.Sleep(requestPause - time.Since(last))
-		last = time.Now()
-		mu.Unlock()
-		next.ServeHTTP(w, r)
-	})
+// pacer lets requests begin one after the other, with requestPause between them.
+type pacer struct {
+	turn chan struct{}
+	last time.Time
+}
+
+func newPacer() *pacer { return &pacer{turn: make(chan struct{}, 1)} }
+
+// wait returns when a request may begin. It aborts the request if its connection ends first, so
+// abandoned requests neither run nor delay others.
+func (p *pacer) wait(r *http.Request) {
+	select {
+	case p.turn <- struct{}{}:
+	default: // a probe may have closed only its sending side, so a free turn has priority
+		select {
+		case p.turn <- struct{}{}:
+		case <-r.Context().Done():
+			panic(http.ErrAbortHandler)
+		}
+	}
+	time.Sleep(requestPause - time.Since(p.last))
+	p.last = time.Now()
+	<-p.turn
 }
 
 // Serve accepts connections until Close.

@@ -1,6 +1,8 @@
 package adminserver
 
 import (
+	"bufio"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -12,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -294,5 +297,51 @@ func TestRequestsAreRateLimited(t *testing.T) {
 			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "http://attacker.example/metrics", nil))
 		}
 		assert.Equal(t, time.Second, time.Since(began))
+	})
+}
+
+func TestAnonymousConnectionsDoNotEvictAScraperAtTheSameAddress(t *testing.T) {
+	address := start(t, Config{Access: Access{Token: write(t, token, 0o600)}})
+	dial := func() net.Conn {
+		c, err := net.Dial("tcp", address)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = c.Close() })
+		return c
+	}
+	scrape := func(c net.Conn) {
+		_, _ = io.WriteString(c, "GET /metrics HTTP/1.1\r\nHost: n\r\nAuthorization: Bearer "+token+"\r\n\r\n")
+		response, err := http.ReadResponse(bufio.NewReader(c), nil)
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+		require.Equal(t, http.StatusOK, response.StatusCode)
+	}
+	scraper := dial()
+	scrape(scraper)
+	for range 2 * MaxConnections {
+		dial()
+	}
+	scrape(dial()) // all earlier connections have been accepted now
+	scrape(scraper)
+}
+
+func TestRejectedAndAbandonedRequestsDoNotDelayProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		handler := New(Config{Open: []string{"/healthz"}}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).http.Handler
+		serve := func(ctx context.Context, path string) {
+			defer func() { _ = recover() }() // http.ErrAbortHandler
+			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, nil))
+		}
+		abandoned, abandon := context.WithCancel(t.Context())
+		var flood sync.WaitGroup
+		defer flood.Wait()
+		for range 100 {
+			flood.Go(func() { serve(t.Context(), "/metrics") })
+			flood.Go(func() { serve(abandoned, "/healthz") })
+		}
+		synctest.Wait()
+		abandon()
+		began := time.Now()
+		serve(t.Context(), "/healthz")
+		assert.LessOrEqual(t, time.Since(began), 2*requestPause)
 	})
 }

@@ -1,0 +1,60 @@
+package httpapi
+
+import (
+	"errors"
+	"net/http"
+
+	"lockstep/gateway/webui"
+	"lockstep/transport/authn"
+	"lockstep/transport/certs"
+)
+
+// anonymousCredit is the input that a throttled request has paid for.
+const anonymousCredit = 2 << 10
+
+// respondAnonymous responds to a request without valid credentials. It keeps the connection open if
+// it can, because a proxy would replace it with a handshake that its other users need.
+func respondAnonymous(w http.ResponseWriter, r *http.Request, cost authn.Cost, write func(withinBudget bool)) {
+	cc := connOf(r)
+	respondUncharged(w, r, func() {
+		reusable := cc.reusableAfter(r)
+		if !reusable {
+			cost = max(cost, authn.CostReconnect)
+		}
+		withinBudget := cc.Throttle(r.Context(), cost)
+		if withinBudget && reusable {
+			cc.spent.Add(-min(max(cc.spent.Load(), 0), anonymousCredit))
+		} else {
+			cc.closeOrCharge(w, r)
+		}
+		write(withinBudget)
+	})
+}
+
+// reusableAfter reports whether the connection can serve another user after an anonymous request.
+// It cannot if it is close to a limit for unauthenticated connections, or has a rejected certificate.
+func (cc *clientConn) reusableAfter(r *http.Request) bool {
+	if r.ProtoMajor == 1 && (r.Close || r.ContentLength < 0 || r.ContentLength > anonymousCredit) {
+		return false // net/http would have to read the body
+	}
+	if cc.inUse() {
+		return true
+	}
+	_, err := cc.CertificatePeer()
+	return errors.Is(err, certs.ErrNoCertificate) && cc.spent.Load() < allowance/4 && cc.clock.Since(cc.opened) < authn.AuthTimeout/2
+}
+
+func rejectAnonymous(w http.ResponseWriter, r *http.Request, err error) {
+	respondAnonymous(w, r, authn.CostRejection, func(bool) { writeError(w, r, err) })
+}
+
+func serveUI(w http.ResponseWriter, r *http.Request) {
+	respondAnonymous(w, r, authn.CostPage, func(withinBudget bool) {
+		if !withinBudget {
+			w.Header().Set("Retry-After", "1")
+			http.Error(w, "Too many requests for the web UI. Reload it, or run `lockstep ui`.", http.StatusTooManyRequests)
+			return
+		}
+		webui.Serve(w, r)
+	})
+}

@@ -1,0 +1,67 @@
+package authn
+
+import (
+	"context"
+	"hash/crc32"
+	"time"
+
+	"lockstep/internal/ratelimit"
+)
+
+// Cost is the work for a response that no principal pays for.
+type Cost int
+
+const (
+	// CostRejection is the cost of a short response.
+	CostRejection Cost = 1
+	// CostReconnect is the cost of a response after which the peer needs a new handshake. Such
+	// responses use at most half of their host's handshakes.
+	CostReconnect Cost = 8
+	// CostPage is the cost of sending the web UI.
+	CostPage Cost = 32
+
+	// hostCostPerSecond is the budget of one host, and totalCostPerSecond is shared by all.
+	hostCostPerSecond  = 1024
+	totalCostPerSecond = 4 * hostCostPerSecond
+	// maxThrottle is the longest wait for either budget.
+	maxThrottle = 4 * time.Second
+)
+
+// anonymousBudget limits the responses to unauthenticated requests.
+type anonymousBudget struct {
+	total ratelimit.TokenBucket
+	// Hosts share a bucket if their addresses have the same hash.
+	hosts [256]ratelimit.TokenBucket
+}
+
+// Throttle delays the response to a request that has no valid credentials. Gateways limit such
+// traffic only here, after the credential check: an address or a connection may belong to a proxy,
+// so blocking either would lock out its other users.
+//
+// Throttle returns false if the backlog is too long, or if ctx or the connection ends first. The
+// gateway should then send at most a short error.
+func (c *GatewayConn) Throttle(ctx context.Context, cost Cost) bool {
+	budget := &c.auth.anonymous
+	host := &budget.hosts[byte(crc32.ChecksumIEEE(c.host.Addr().AsSlice()))]
+	return c.awaitBudget(ctx, host, hostCostPerSecond, cost) && c.awaitBudget(ctx, &budget.total, totalCostPerSecond, cost)
+}
+
+func (c *GatewayConn) awaitBudget(ctx context.Context, bucket *ratelimit.TokenBucket, perSecond float64, cost Cost) bool {
+	clock, limit := c.auth.deps.Clock, ratelimit.Limit{PerSecond: perSecond, Burst: perSecond}
+	wait := bucket.Take(limit, float64(cost), clock.Now())
+	if wait == 0 {
+		return true
+	}
+	if wait > maxThrottle { // the debt must not outlast a flood
+		bucket.Take(limit, -float64(cost), clock.Now())
+	}
+	timer := clock.NewTimer(min(wait, maxThrottle))
+	defer timer.Stop()
+	select {
+	case <-timer.Chan():
+		return wait <= maxThrottle
+	case <-ctx.Done():
+	case <-c.done:
+	}
+	return false
+}
