@@ -18,6 +18,7 @@ import (
 	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/internal/clientconfig"
+	"lockstep/internal/prose"
 	"lockstep/transport/certs"
 	"lockstep/transport/certs/pki"
 )
@@ -144,7 +145,7 @@ client.yaml. Then the output directory has everything that a client's machine ne
 				return certError(err)
 			}
 			next := fmt.Sprintf("On the client's machine, run: lockstep config add %s --endpoints HOST:PORT --ca %s --cert %s --key %s",
-				cluster, pki.CAFile, pki.ClientFile, pki.ClientKeyFile)
+				prose.ShellArg(cluster, "NAME"), pki.CAFile, pki.ClientFile, pki.ClientKeyFile)
 			if len(endpoints) > 0 {
 				if err := clientConfig(dir, cluster, endpoints); err != nil {
 					return certError(err)

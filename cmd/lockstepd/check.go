@@ -21,6 +21,7 @@ import (
 
 	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/lockstepd/internal/exitcode"
+	"lockstep/internal/prose"
 	"lockstep/nodes/disk"
 	"lockstep/transport/certs"
 )
@@ -124,7 +125,8 @@ func backupDirectory(directory string) error {
 	_, err := os.ReadDir(directory)
 	if errors.Is(err, fs.ErrNotExist) && !temporary(directory) {
 		return coded(exitcode.Config,
-			"backup.directory: %w: create it for the user of the node (install -d -m 700 -o %s %s)", err, userName(os.Geteuid()), directory)
+			"backup.directory: %w: create it for the user of the node (install -d -m 700 -o %s %s)",
+			err, prose.ShellArg(userName(os.Geteuid()), "USER"), prose.ShellArg(directory, "DIR"))
 	}
 	return checkWritable("backup.directory", directory)
 }

@@ -16,6 +16,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"lockstep/internal/prose"
 )
 
 // temporary reports whether this process checks for the service, and the path is in a folder that systemd empties.
@@ -43,7 +45,8 @@ func pathRemedy(path string, err error) string {
 	case closed && os.Getenv(asServiceVariable) != "" && within(above, "/home", "/root"):
 		return "choose another location: the service cannot access /home or /root"
 	case closed:
-		return fmt.Sprintf("let the user %s enter %s (chmod o+x %s), or choose another location", userName(os.Geteuid()), above, above)
+		return fmt.Sprintf("let the user %s enter %s (chmod o+x %s), or choose another location",
+			userName(os.Geteuid()), above, prose.ShellArg(above, "DIR"))
 	}
 	return ""
 }
@@ -57,7 +60,7 @@ func withRemedy(err error, otherwise string) error {
 			if g, err := user.LookupGroupId(group); err == nil {
 				group = g.Name
 			}
-			remedy = fmt.Sprintf("run chgrp %s %s && chmod 640 %s", group, file.Path, file.Path)
+			remedy = fmt.Sprintf("run chgrp %s %s && chmod 640 %[2]s", prose.ShellArg(group, "GROUP"), prose.ShellArg(file.Path, "FILE"))
 		}
 		remedy = cmp.Or(pathRemedy(file.Path, err), remedy)
 	}

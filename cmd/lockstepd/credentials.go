@@ -14,6 +14,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/lockstepd/internal/exitcode"
+	"lockstep/internal/prose"
 	"lockstep/transport/authn"
 	"lockstep/transport/certreload"
 	"lockstep/transport/certs"
@@ -82,9 +83,10 @@ func checkKeyPermissions(path string) error {
 	case info.Mode().Perm()&others == 0:
 		return nil
 	case ofRoot && os.Geteuid() != 0:
-		return coded(exitcode.Config, "tls.key: other users can read %s: run chgrp %d %[1]s && chmod 640 %[1]s", path, os.Getegid())
+		return coded(exitcode.Config, "tls.key: other users can read %s: run chgrp %d %s && chmod 640 %[3]s",
+			path, os.Getegid(), prose.ShellArg(path, "FILE"))
 	default:
-		return coded(exitcode.Config, "tls.key: other users can read %s: run chmod 600 %[1]s", path)
+		return coded(exitcode.Config, "tls.key: other users can read %s: run chmod 600 %s", path, prose.ShellArg(path, "FILE"))
 	}
 }
 

@@ -27,6 +27,7 @@ import (
 	"lockstep/cmd/lockstepd/internal/report"
 	"lockstep/engine"
 	"lockstep/gateway/httpapi"
+	"lockstep/internal/prose"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/audit/auditlog"
@@ -252,7 +253,8 @@ func directoryError(s *nodeconfig.Settings, err error) error {
 	case errors.Is(err, disk.ErrLocked):
 		return fmt.Errorf("data directory %s: %w: this node is already running, or a command is reading its data", s.Data, disk.ErrLocked)
 	case errors.Is(err, fs.ErrPermission):
-		return coded(exitcode.Config, "data directory %s: %w; to change its owner: chown -R %s %s", s.Data, err, userName(os.Geteuid()), s.Data)
+		return coded(exitcode.Config, "data directory %s: %w; to change its owner: chown -R %s %s",
+			s.Data, err, prose.ShellArg(userName(os.Geteuid()), "USER"), prose.ShellArg(s.Data, "DIR"))
 	default:
 		return fmt.Errorf("data directory %s: %w", s.Data, err)
 	}

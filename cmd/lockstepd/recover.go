@@ -21,6 +21,7 @@ import (
 	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/cmd/lockstepd/internal/livenodes"
+	"lockstep/internal/prose"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/offline"
 	"lockstep/nodes/group/raftwire"
@@ -213,7 +214,7 @@ func configFlag(file string) string {
 	if file == "" {
 		return " [the options of this node]"
 	}
-	return " --config " + file
+	return " --config " + prose.ShellArg(file, "FILE")
 }
 
 // describeMembers names the members, with what is known about each.

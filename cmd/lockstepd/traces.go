@@ -9,6 +9,7 @@ import (
 	"lockstep/cmd/internal/backupfiles"
 	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/lockstepd/internal/exitcode"
+	"lockstep/internal/prose"
 	"lockstep/nodes/audit/auditlog"
 )
 
@@ -35,5 +36,5 @@ func findTraces(s *nodeconfig.Settings) (string, error) {
 	return fmt.Sprintf("%s. If the data volumes still exist, start the nodes with them. "+
 		"If all are lost, stop %s and run `lockstepd backup restore %s --config NODE.yaml` there. "+
 		"To begin without the old locks, values and permissions, start all nodes with `--form-ignore-before %s`",
-		found, s.Node, file, latest.UTC().Format(time.RFC3339)), nil
+		found, s.Node, prose.ShellArg(file, "FILE"), latest.UTC().Format(time.RFC3339)), nil
 }

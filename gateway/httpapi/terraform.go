@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/prose"
 	"lockstep/nodes/serve"
 )
 
@@ -163,7 +163,7 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 		response, _ = c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1})) // only for the description
 		lock = response.GetExplanation().GetLock()
 	}
-	holder = stateLock{lockInfo: lockInfo{ID: "none", Path: path, Info: fmt.Sprintf("see `lockstep explain %s`", path)}}
+	holder = stateLock{lockInfo: lockInfo{ID: "none", Path: path, Info: "see `lockstep explain " + prose.ShellArg(path, "PATH") + "`"}}
 	for _, g := range lock.GetHolders()[:min(1, len(lock.GetHolders()))] {
 		holder.token, holder.Created = g.GetToken(), c.conn.clock.Now().Add(-time.Duration(lock.GetNowNs()-g.GetSinceNs())).UTC()
 		for _, s := range response.GetExplanation().GetSessions() {

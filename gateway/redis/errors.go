@@ -7,6 +7,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/prose"
 )
 
 // An error's message is sent as the reply. Clients match on its first words, so those are the same as in Redis.
@@ -86,7 +87,8 @@ func errUnknownCommand(name string) error {
 }
 
 func errBlocked(path string) error {
-	return fmt.Errorf("ERR the lock is held or waited for through another protocol: `lockstep explain %s` says by whom", path)
+	return fmt.Errorf("ERR the lock is held or waited for through another protocol: `lockstep explain %s` says by whom",
+		prose.ShellArg(path, "PATH"))
 }
 
 // errRejected translates a rejection.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"lockstep/internal/configfile"
+	"lockstep/internal/prose"
 	"lockstep/transport"
 )
 
@@ -293,7 +294,7 @@ func (f *finder) directory(dir string) error {
 		file := filepath.Join(dir, fileEndpoints)
 		data, err := configfile.Read(file)
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w there: start one with `lockstepd dev --data %s`: %w", ErrUnknown, filepath.Dir(dir), err)
+			return fmt.Errorf("%w there: start one with `lockstepd dev --data %s`: %w", ErrUnknown, prose.ShellArg(filepath.Dir(dir), "DIR"), err)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot read the endpoints: %w", err)

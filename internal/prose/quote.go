@@ -71,21 +71,6 @@ func escape(s string, bad func(rune) bool) string {
 	return b.String()
 }
 
-// plain has the characters that never need quoting in a shell.
-const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/_.,:@%+-"
-
-// ShellQuote quotes s as one literal argument for a POSIX shell.
-// Dangerous characters are written as escape sequences, which bash, ksh and zsh understand.
-func ShellQuote(s string) string {
-	switch {
-	case s != "" && strings.Trim(s, plain) == "":
-		return s
-	case utf8.ValidString(s) && strings.IndexFunc(s, dangerous) < 0:
-		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-	}
-	return "$'" + escape(strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(s), dangerous) + "'"
-}
-
 // Characters that sh, bash, zsh, fish, PowerShell and cmd all pass on literally. At the start of an
 // argument, "-" would begin a flag, and "@" and "=" an expansion.
 const (

@@ -1,15 +1,11 @@
 package prose_test
 
 import (
-	"os/exec"
 	"testing"
-	"unicode/utf8"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"lockstep/internal/prose"
-	"lockstep/internal/testenv"
 )
 
 func TestText(t *testing.T) {
@@ -26,24 +22,14 @@ func TestText(t *testing.T) {
 	assert.Equal(t, "two\nlines\t\\x1b", prose.EscapeLines("two\nlines\t\x1b"))
 }
 
-func FuzzArg(f *testing.F) {
-	bash := testenv.Binary(f, "bash")
-	for _, s := range []string{"", "/a/b", "$(touch x)", "it's", "`id`", "a\nb\x1b[2J", "\u202e'\\", "-rf", "~", "a b;c", "\xff\xfea'"} {
-		f.Add(s)
+func TestShellArg(t *testing.T) {
+	for _, s := range []string{"/orders/eu-1", "n1.example.com:7411", "ann@example.com", "./data", "2030-01-01T00:00:00+01:00"} {
+		assert.Equal(t, s, prose.ShellArg(s, "ARG"))
 	}
-	f.Fuzz(func(t *testing.T, s string) {
-		for _, r := range s {
-			if r == 0 {
-				return // no argument of a command has it
-			}
-		}
-		arg := prose.ShellQuote(s)
-		require.True(t, utf8.ValidString(arg))
-		require.Equal(t, arg, prose.Escape(arg))
-		command := exec.Command(bash, "-c", "printf %s "+arg)
-		command.Env = []string{"LC_ALL=C.UTF-8", "PATH=/nowhere"}
-		out, err := command.CombinedOutput()
-		require.NoError(t, err)
-		require.Equal(t, s, string(out))
-	})
+	for _, s := range []string{"", "-rf", "--force", "@args", "=ls", "+x", "/a\xff"} {
+		assert.Equal(t, "ARG", prose.ShellArg(s, "ARG"), "%q", s)
+	}
+	for _, r := range " \t\r\n\x00\x1b!\"#$%&'()*,;<>?[\\]^`{|}~\u2019\u02ba\u202e" {
+		assert.Equal(t, "ARG", prose.ShellArg("/a"+string(r)+"b", "ARG"), "%q", r)
+	}
 }

@@ -30,7 +30,7 @@ type rule struct {
 // directory and everything below it.
 var rules = []rule{
 	{"internal", []string{}, "every layer uses these packages, so they import none"},
-	{"internal/clientconfig", []string{"internal/configfile", "transport"}, "it resolves a cluster, and does not connect"},
+	{"internal/clientconfig", []string{"internal/configfile", "internal/prose", "transport"}, "it resolves a cluster, and does not connect"},
 	{"internal/clienthooks", []string{"api/..."}, "clients and recorders share its types, so it imports neither"},
 	{"internal/diagnosis", []string{"api/...", "internal/prose"}, "nodes and commands share it, so it imports neither"},
 	{"internal/localcluster", []string{"internal/configfile", "transport/..."}, "it runs nodes as processes, and does not link them"},
@@ -114,19 +114,19 @@ var rules = []rule{
 	{"nodes/splitbrain", []string{"api/..."}, "it weighs evidence that is injected"},
 
 	{"gateway", []string{
-		"api/...", "engine", "engine/logtime", "gateway/webui", "internal/ratelimit", "internal/tracecontext",
+		"api/...", "engine", "engine/logtime", "gateway/webui", "internal/prose", "internal/tracecontext", "transport/authn",
 		"nodes/group/watch", "nodes/serve", "transport", "transport/certs", "transport/password",
 	}, "a gateway translates for Handle, and reaches neither the log nor a socket"},
 	{"gateway/uiproxy", []string{"api/...", "gateway/webui", "transport/certs"}, "it relays, and reads only routes"},
 	{"gateway/redis", []string{
-		"api/...", "engine", "gateway/redis/lua", "nodes/fairshare", "nodes/serve", "transport", "transport/certs",
-		"transport/clocks",
+		"api/...", "engine", "gateway/redis/lua", "internal/prose", "nodes/fairshare", "nodes/serve", "transport",
+		"transport/authn", "transport/certs", "transport/clocks",
 	}, "a gateway translates for Handle, and reaches neither the log nor a socket"},
 	{"gateway/redis/lua", []string{}, "a script reaches nothing but the host that is injected"},
 	{"gateway/webui", []string{}, "the web UI uses only the public API"},
 
 	{"client", []string{
-		"api/...", "client/...", "internal/clientconfig", "internal/clienthooks", "internal/configfile", "internal/logpos",
+		"api/...", "client/...", "internal/clientconfig", "internal/clienthooks", "internal/configfile", "internal/logpos", "internal/prose",
 		"internal/testprobe", "internal/tracecontext", "transport/...",
 	}, "a client sees the service through its protocol only"},
 	{"client/clienttest", []string{

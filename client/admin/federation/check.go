@@ -8,6 +8,7 @@ import (
 	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/internal/prose"
 )
 
 // check rejects a move that would fail, or change what clients may do. It changes nothing.
@@ -17,7 +18,7 @@ func (m *move) check(ctx context.Context) error {
 	case entry.State() != routes.Active:
 		return reject("cluster %s is %v, and takes no ranges: choose another one", m.To, entry.State())
 	case m.Range.Slots != 0 && !m.source.table.Routes.IsSpread(m.Range.Prefix):
-		return reject("%[1]s has no slots: first run `lockstep routes spread %[1]s`", m.Range.Prefix)
+		return reject("%s has no slots: first run `lockstep routes spread %s`", m.Range.Prefix, prose.ShellArg(m.Range.Prefix, "NAMESPACE"))
 	}
 	source, err := m.inspect(ctx, m.source)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lockstep/api/routes"
+	"lockstep/internal/prose"
 )
 
 // Spread divides a namespace into slots. They stay with their cluster until Balance or Move moves them. It cannot be undone: from now on,
@@ -42,7 +43,7 @@ func (o *Operator) Balance(ctx context.Context, namespace string, opts MoveOptio
 		return !s.Routes.IsSpread(prefix) || namespace != "" && prefix != namespace
 	})
 	if len(spread) == 0 || len(s.active()) == 0 {
-		return reject("there are no slots to balance: first run `lockstep routes spread %s`", cmp.Or(namespace, "NAMESPACE"))
+		return reject("there are no slots to balance: first run `lockstep routes spread %s`", prose.ShellArg(namespace, "NAMESPACE"))
 	}
 	var moves []routes.Route
 	for _, prefix := range spread {

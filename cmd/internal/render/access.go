@@ -216,7 +216,7 @@ func WriteAccessTest(w io.Writer, f Format, t AccessTest) error {
 	switch {
 	case !t.Allowed:
 		return Fprintf(w, "No: no rule gives %s the %v permission at %s. To give it:\n  lockstep acl allow %s %s %[2]v\n",
-			prose.Escape(t.Principal), t.Permission, prose.Escape(t.Path), prose.ShellQuote(t.Principal), prose.ShellQuote(t.Path))
+			prose.Escape(t.Principal), t.Permission, prose.Escape(t.Path), prose.ShellArg(t.Principal, "PRINCIPAL"), prose.ShellArg(t.Path, "PATH"))
 	case t.Rule.Principal == "":
 		return Fprintf(w, "Yes: %s, because there are no rules.\n", what)
 	default:

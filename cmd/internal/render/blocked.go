@@ -44,7 +44,7 @@ func Blocked(x *inspect.Explanation, w *inspect.ExplainedWaiter) string {
 // leftLocked says since when a persistent lock has had no holder, and how to free it.
 func leftLocked(x *inspect.Explanation, g *client.GrantInfo) string {
 	return fmt.Sprintf("has been locked for %s by a command that failed; "+
-		"when you have checked what it left behind: lockstep release %s --force", ago(x, g.SinceTime), prose.ShellQuote(g.Path))
+		"when you have checked what it left behind: lockstep release %s --force", ago(x, g.SinceTime), prose.ShellArg(g.Path, "PATH"))
 }
 
 // Held says who holds a lock or what keeps it closed, or returns "" if it is free.

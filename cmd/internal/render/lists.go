@@ -90,7 +90,7 @@ func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 	}
 	if len(l.Locks) == 0 {
 		return emptyRead(l.Read, "No lock is held or waited for%s. Take one:\n  lockstep lock %s -- sleep 60\n",
-			below(prefix), prose.ShellQuote(example(prefix)))
+			below(prefix), prose.ShellArg(example(prefix), "PATH"))
 	}
 	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>", "REJECTED>", "VALUE")
 	who := labelsOf(l.Sessions)

@@ -58,7 +58,7 @@ func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 	}
 	if slices.ContainsFunc(all, func(r Released) bool { return !r.Ended }) {
 		p.printf("If the holder is gone, as after a pipeline that did not release its lock, do not ask it: "+
-			"lockstep release %s --force --now --reason \"...\"\n", prose.ShellQuote(path))
+			"lockstep release %s --force --now --reason \"...\"\n", prose.ShellArg(path, "PATH"))
 	}
 	return p.print(w)
 }

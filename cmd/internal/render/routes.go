@@ -89,7 +89,7 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 				"If it is new, run `lockstep routes add` with its address at an active cluster")
 	case m.State() == routes.Leaving:
 		v.Problems.Add(health.FederationMismatch, "", "cluster "+m.Name+" is leaving, and takes no ranges",
-			"to finish: `lockstep routes remove "+prose.ShellQuote(m.Name)+"`")
+			"to finish: `lockstep routes remove "+prose.ShellArg(m.Name, "CLUSTER")+"`")
 	}
 	v.Clusters = append(v.Clusters, RoutesCluster{m.Name, state, nonNil(m.Addresses)})
 	if m.Drain.Number != 0 {
@@ -234,6 +234,6 @@ func (p *page) blockers(s *MoveStep) {
 	}
 	p.section("", t)
 	if more := s.State.Busy - uint64(len(s.State.Locks)); more > 0 {
-		p.printf("... and %d more; to see all: lockstep locks %s\n", more, prose.ShellQuote(s.Range.Prefix))
+		p.printf("... and %d more; to see all: lockstep locks %s\n", more, prose.ShellArg(s.Range.Prefix, "PATH"))
 	}
 }

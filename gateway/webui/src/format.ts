@@ -1,4 +1,4 @@
-// Values print as they do on the command line (packages quote and render).
+// Values print as they do on the command line (packages prose and render).
 import type * as v1 from "./v1";
 
 /** Control and formatting characters, except the joiners that some languages and emoji need. */
@@ -16,26 +16,20 @@ export function escape(text: string): string {
   });
 }
 
-/** quote returns the text as one literal argument for a shell. */
-function quote(text: string): string {
-  if (/^[\w/.,:@%+-]+$/.test(text)) {
-    return text;
-  }
-  if (escape(text) === text) {
-    return `'${text.replaceAll("'", "'\\''")}'`;
-  }
-  return `$'${escape(text.replace(/['\\]/g, "\\$&"))}'`;
+/** shellArg returns the text if it is literal in every shell, and otherwise the placeholder. It matches prose.ShellArg in Go. */
+function shellArg(text: string, placeholder: string): string {
+  return /^[\w/.:][\w/.:+@=-]*$/.test(text) ? text : placeholder;
 }
 
 /** command returns a command line. The path can come from an address that a stranger has sent, so it must not become a flag. */
 export function command(name: string, path = "", flags: Record<string, string | boolean | undefined> = {}): string {
   const words = ["lockstep", name];
   if (path.startsWith("/")) {
-    words.push(quote(path));
+    words.push(shellArg(path, "PATH"));
   }
   for (const [flag, value] of Object.entries(flags)) {
     if (value) {
-      words.push(value === true ? `--${flag}` : `--${flag} ${quote(value)}`);
+      words.push(value === true ? `--${flag}` : `--${flag} ${shellArg(value, flag.toUpperCase())}`);
     }
   }
   return words.join(" ");

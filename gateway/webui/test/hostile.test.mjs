@@ -25,7 +25,7 @@ async function startNginx(rig) {
     .replace("/etc/lockstep/ca.pem", `${rig.dir}/data/client/ca.pem`)
     .replaceAll("/etc/lockstep", rig.dir);
   for (const node of ["n1", "n2", "n3"]) {
-    config = config.replace(`${node}.example.com:7411`, await rig.address(node));
+    config = config.replaceAll(`${node}.example.com:7411`, await rig.address(node));
   }
   const folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path t;`).join(" ");
   writeFileSync(`${rig.dir}/config`, `daemon off; master_process off; pid pid; events {} http { access_log off; ${folders} ${config} }`);
@@ -87,7 +87,10 @@ test("hostile names, labels, values and addresses stay text", () =>
     await shows(page, /released/, "table");
     await button(page, "Take it away…").click();
     await check(page);
-    await rig.shell(await page.locator("dialog code").textContent());
+    const suggested = await page.locator("dialog code").textContent();
+    assert.match(suggested, /^lockstep release PATH [\w -]+$/);
+    writeFileSync(`${rig.dir}/path`, path);
+    await rig.shell(suggested.replace("PATH", '"$(cat path)"'));
     await shows(page, /taken away/, "table");
     assert.ok(!existsSync(`${rig.dir}/pwned`));
   }));

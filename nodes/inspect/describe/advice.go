@@ -24,23 +24,23 @@ func (d *describer) advice() (all []*lockstepv1.Advice) {
 	for _, g := range append(d.blockingGrants(), d.Holders...) {
 		h := d.holder(g)
 		if h.WaitsFor != "" && h.WaitsFor != d.lock.GetPath() {
-			add("see why "+d.who(g.GetSession())+" is waiting", "lockstep explain %s", prose.ShellQuote(h.WaitsFor))
+			add("see why "+d.who(g.GetSession())+" is waiting", "lockstep explain %s", prose.ShellArg(h.WaitsFor, "PATH"))
 		}
 		chain = chain || h.WaitsFor != ""
 		if does, now := h.remedy(); does != "" {
 			add(does+prose.If(!h.MayRevoke, " (you lack the permission: ask an operator)"),
-				`lockstep release %s --force%s --token %d --reason "..."`, prose.ShellQuote(g.GetPath()), prose.If(now, " --now"), g.GetToken())
+				`lockstep release %s --force%s --token %d --reason "..."`, prose.ShellArg(g.GetPath(), "PATH"), prose.If(now, " --now"), g.GetToken())
 		}
 	}
 	if awaited := d.Neighbors.Awaited; len(awaited) > 0 {
-		add("see who waits for that lock, and why", "lockstep explain %s", prose.ShellQuote(awaited[0]))
+		add("see who waits for that lock, and why", "lockstep explain %s", prose.ShellArg(awaited[0], "PATH"))
 	}
 	if d.Neighbors.More {
-		add("list the locks below it", "lockstep locks %s", prose.ShellQuote(d.lock.GetPath()))
+		add("list the locks below it", "lockstep locks %s", prose.ShellArg(d.lock.GetPath(), "PATH"))
 	}
 	if chain && d.Explanation.GetRules().GetDeadlocks() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {
 		namespace := lockpath.Namespace(d.lock.GetPath())
-		add("detect deadlocks, and reject one request of each", "lockstep policy %s --deadlocks detect", prose.ShellQuote(namespace))
+		add("detect deadlocks, and reject one request of each", "lockstep policy %s --deadlocks detect", prose.ShellArg(namespace, "NAMESPACE"))
 	}
 	return all
 }

@@ -148,7 +148,7 @@ allow. To prepare all rules first and set them at once: lockstep acl load --help
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Permissions&admin.PermissionAdmin == 0) {
 				return admin.ACL{}, fmt.Errorf("%w; first name an operator, such as yourself: lockstep acl allow %s / admin",
-					errFirstRule, prose.ShellQuote(now.Principal))
+					errFirstRule, prose.ShellArg(now.Principal, "PRINCIPAL"))
 			}
 			return acledit.Allow(now.ACL, rule), nil
 		})

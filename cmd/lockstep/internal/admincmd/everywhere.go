@@ -13,6 +13,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/multiread"
+	"lockstep/internal/prose"
 )
 
 // everywhere is a change of permissions, passwords or rules, which each cluster of a federation stores for itself. Without a federation, it
@@ -70,7 +71,7 @@ func (e *everywhere) err() error {
 		return errors.Join(e.errs...)
 	}
 	return fmt.Errorf("the change is made in %s, but NOT IN %s; to finish it later, run it again, or `lockstep routes sync --from %s`\n%w",
-		strings.Join(done, ", "), strings.Join(failed, ", "), done[0], errors.Join(e.errs...))
+		strings.Join(done, ", "), strings.Join(failed, ", "), prose.ShellArg(done[0], "CLUSTER"), errors.Join(e.errs...))
 }
 
 // readLists returns the ACL of each cluster, or nil for one that has failed.

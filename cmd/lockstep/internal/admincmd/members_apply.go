@@ -16,6 +16,7 @@ import (
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/prose"
 )
 
 // probeTimeout is how long a member that the leader does not reach may take to say whether its disk is empty.
@@ -144,7 +145,8 @@ func rejectedList(why string) error {
 func (r *reconciler) conflict(members []admin.MemberInfo) string {
 	for _, w := range r.wanted {
 		if m, found := memberOf(members, w.Node); found && m.Address != w.Address {
-			return fmt.Sprintf("%s is at %s; to move it, run `lockstep members set-address %s %s`", m.Node, m.Address, m.Node, w.Address)
+			return fmt.Sprintf("%s is at %s; to move it, run `lockstep members set-address %s %s`",
+				m.Node, m.Address, m.Node, prose.ShellArg(w.Address, "ADDRESS"))
 		}
 	}
 	if !slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && r.isWanted(m.Node) }) {

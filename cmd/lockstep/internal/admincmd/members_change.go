@@ -12,6 +12,7 @@ import (
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/prose"
 )
 
 const waitHelp = `
@@ -61,7 +62,8 @@ func startInstructions(c *client.Client, node, address string) string {
 	return fmt.Sprintf(`Start it on an empty data directory, without --members:
   lockstepd serve --node %[1]s --cluster %[2]s --listen %[3]s --data DIR \
     --tls-ca ca.pem --tls-certificate node.pem --tls-key node-key.pem --operators NAMES
-To issue its certificate, see "lockstepd certs node --help".`, node, c.Home().Name(), address)
+To issue its certificate, see "lockstepd certs node --help".`,
+		prose.ShellArg(node, "NODE"), prose.ShellArg(c.Home().Name(), "CLUSTER"), prose.ShellArg(address, "ADDRESS"))
 }
 
 func promoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {

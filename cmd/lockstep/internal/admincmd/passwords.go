@@ -104,7 +104,7 @@ never loosens the limits, and a revoked password stays revoked. To generate such
 			result := render.NewPassword(p, time.Now())
 			result.Text = text
 			if cli.IsTerminal(out.Stderr) {
-				out.Notef("the password of %s has the ID %s. Save it now: it cannot be shown again.", prose.ShellQuote(p.Principal), p.ID)
+				out.Notef("the password of %s has the ID %s. Save it now: it cannot be shown again.", prose.Escape(p.Principal), p.ID)
 			}
 			adviseOnPassword(out, p, list)
 			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.err())
@@ -154,13 +154,13 @@ func copyPassword(ctx context.Context, e *everywhere, source int, id string) {
 
 // adviseOnPassword warns if a new password grants more or less than the operator may expect.
 func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
-	who := prose.ShellQuote(p.Principal)
+	who := prose.Escape(p.Principal)
 	switch of := acledit.List(list).Of(p.Principal); {
 	case len(list.Rules) == 0:
 		out.Notef("the cluster has no rules, so this password gives access to every lock, and may have operator permissions. " +
 			"See lockstep acl allow --help")
 	case !of.Some():
-		out.Notef("%s has no permissions yet. To give some: lockstep acl allow %s PATH", who, who)
+		out.Notef("%s has no permissions yet. To give some: lockstep acl allow %s PATH", who, prose.ShellArg(p.Principal, "PRINCIPAL"))
 	case of.Operator():
 		out.Notef("%s is an operator, so whoever knows this password can change permissions and issue passwords.", who)
 	}

@@ -79,7 +79,7 @@ func (r *routesRun) explainSpread(ctx context.Context, namespace string) error {
 		return render.Document(r.out.Stdout, r.format, map[string]any{"dry_run": true, "sampled_locks": locks, "used_slots": len(slots)})
 	}
 	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, prose.Count(locks, "lock"), len(slots), routes.Slots,
-		prose.ShellQuote(namespace))
+		prose.ShellArg(namespace, "NAMESPACE"))
 }
 
 // namespaceArg checks that the first argument, if any, can be a range with this many slots.

@@ -54,12 +54,12 @@ func TestExitCodes(t *testing.T) {
 func TestCommandLineInOneArgument(t *testing.T) {
 	var says bytes.Buffer
 	Report(Output{Stderr: &says}, lockedjob.NotFoundError("echo a b"))
-	assert.Equal(t, "lockstep: command not found: echo a b\nlockstep: to run a command line: sh -c 'echo a b'\n", says.String())
+	assert.Equal(t, "lockstep: command not found: echo a b\nlockstep: to run a command line: sh -c 'COMMAND LINE'\n", says.String())
 }
 
 func TestMessages(t *testing.T) {
 	for want, err := range map[string]error{
-		`sh -c 'echo '\''a b'\'''`: lockedjob.NotFoundError("echo 'a b'"),
+		`sh -c 'COMMAND LINE'`: lockedjob.NotFoundError("echo 'a b'"),
 		"lockstep: write value /x: the value has changed since it was read\n": &client.Error{
 			Op: "write value", Path: "/x", Err: client.ErrInvalid,
 			Reason: client.ReasonValueChanged, Detail: "the value has changed since it was read",

@@ -167,7 +167,7 @@ func Report(out Output, err error) int {
 	case errors.As(err, &missing):
 		out.Notef("%v", err)
 		if strings.Contains(string(missing), " ") {
-			out.Notef("to run a command line: sh -c %s", prose.ShellQuote(string(missing)))
+			out.Notef("to run a command line: sh -c 'COMMAND LINE'")
 		}
 		return ExitNotFound
 	case errors.Is(err, lockedjob.ErrNotExecutable):

@@ -15,6 +15,7 @@ import (
 	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/clientconfig"
+	"lockstep/internal/prose"
 )
 
 func addClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -79,7 +80,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 		if before.Default == "" && len(before.All) == 1 && before.All[0].Name != name {
 			edit.SetDefault(before.All[0].Name)
 			return fmt.Sprintf("Added cluster %s. The default is still %s; to change it: lockstep config use %s.",
-				name, before.All[0].Name, name), err
+				name, before.All[0].Name, prose.ShellArg(name, "NAME")), err
 		}
 		return fmt.Sprintf("Added cluster %s.", name), err
 	})

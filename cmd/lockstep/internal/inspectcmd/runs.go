@@ -76,7 +76,7 @@ To delete records automatically, use "lockstep lock --retain".`,
 				return &cli.Error{
 					Text: fmt.Sprintf("%s has no run %q", path, id),
 					Code: cli.ExitFailure,
-					Hint: "to list its runs: lockstep runs " + prose.ShellQuote(path),
+					Hint: "to list its runs: lockstep runs " + prose.ShellArg(path, "PATH"),
 				}
 			}
 			return render.Fprintf(out.Stdout, "Deleted run %s of %s.\n", id, path)

@@ -8,6 +8,7 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/guard"
+	"lockstep/internal/prose"
 )
 
 // electionPrefix is the path prefix of elections whose name does not begin with a slash.
@@ -37,7 +38,8 @@ CMD must stay in the foreground: run "postgres", and not "pg_ctl start".`,
 			dash := cmd.ArgsLenAtDash()
 			switch {
 			case dash < 0 && len(args) > 1:
-				return cli.Usagef("lockstep elect: write -- before the command: lockstep elect %s -- %s ...", args[0], args[1])
+				return cli.Usagef("lockstep elect: write -- before the command: lockstep elect %s -- %s ...",
+					prose.ShellArg(args[0], "PATH"), prose.ShellArg(args[1], "CMD"))
 			case len(args) == 0 || dash == 0 || args[0] == "":
 				return cli.Usagef("lockstep elect: NAME is missing: %s", cmd.UseLine())
 			case dash < 0 || len(args) == dash:

@@ -175,15 +175,21 @@ func writeSecret(name, text string) error {
 	return configfile.Write(name, []byte(text), 0o600)
 }
 
+// quoteForEval quotes the value of a POSIX shell assignment, which cannot use a placeholder.
+// Backslashes stay outside the quotes, where fish does not interpret them differently.
+func quoteForEval(s string) string {
+	return prose.ShellArg(s, "'"+strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`).Replace(s)+"'")
+}
+
 func writeAcquired(out cli.Output, format render.Format, got acquired, inFile, env bool) error {
 	var text strings.Builder
 	switch {
 	case env:
-		fmt.Fprintf(&text, "%s=%s\n", handleVariable, prose.ShellQuote(got.Handle))
+		fmt.Fprintf(&text, "%s=%s\n", handleVariable, quoteForEval(got.Handle))
 		for i, l := range got.Locks {
 			suffix := jobsocket.VariableSuffix(i)
 			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n",
-				suffix, prose.ShellQuote(l.Path), suffix, l.Token, suffix, l.Floor)
+				suffix, quoteForEval(l.Path), suffix, l.Token, suffix, l.Floor)
 		}
 	case format != render.Table:
 		return render.Document(out.Stdout, format, got)

@@ -91,7 +91,8 @@ exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end 
 				err = runMember(cmd.Context(), conn, out, at, args[2:], f)
 			}
 			if errors.As(err, new(conflict)) || errors.Is(err, members.ErrNameInUse) {
-				hint := "give each process its own NAME; after a restore, an old session keeps it for minutes: lockstep explain " + prose.ShellQuote(at)
+				hint := "give each process its own NAME; after a restore, an old session keeps it for minutes: lockstep explain " +
+					prose.ShellArg(at, "PATH")
 				return &cli.Error{Text: at + ": " + members.ErrNameInUse.Error(), Code: cli.ExitNotAcquired, Hint: hint}
 			}
 			return err
@@ -170,7 +171,7 @@ func (f lockFlags) awaitJoin(
 	ctx context.Context, out cli.Output, at string, join func(...members.Option) (*members.Membership, error),
 ) (*members.Membership, error) {
 	defer showProgress(out, progressDelay, "waiting to join: the name may be in use, or the group frozen or moving; see: lockstep locks "+
-		prose.ShellQuote(lockpath.Parent(at)))()
+		prose.ShellArg(lockpath.Parent(at), "PATH"))()
 	opts := []members.Option{members.WithLockOptions(client.WithWait(f.wait), client.WithLink(f.jobLink(os.Getenv)))}
 	if !f.joinBy.IsZero() {
 		opts = append(opts, members.WithWait(max(time.Until(f.joinBy), time.Millisecond)))
@@ -221,5 +222,5 @@ func leaveGroup(ctx, revoked context.Context, out cli.Output, member *members.Me
 }
 
 func frozenHint(member string) string {
-	return "the group may be frozen; see: lockstep explain " + prose.ShellQuote(lockpath.Parent(member)+"/.gate")
+	return "the group may be frozen; see: lockstep explain " + prose.ShellArg(lockpath.Parent(member)+"/.gate", "PATH")
 }

@@ -21,6 +21,7 @@ import (
 	"lockstep/cmd/lockstep/internal/jobsocket"
 	"lockstep/cmd/lockstep/internal/lockedjob"
 	"lockstep/internal/clienthooks"
+	"lockstep/internal/prose"
 )
 
 const (
@@ -149,7 +150,8 @@ lockstep takes no lock for a CMD that it cannot run.`,
 			dash := cmd.ArgsLenAtDash()
 			switch {
 			case dash < 0 && len(args) > 1:
-				return cli.Usagef("lockstep lock: write -- before the command: lockstep lock %s -- %s ...", args[0], args[1])
+				return cli.Usagef("lockstep lock: write -- before the command: lockstep lock %s -- %s ...",
+					prose.ShellArg(args[0], "PATH"), prose.ShellArg(args[1], "CMD"))
 			case len(args) == 0 || dash == 0:
 				return cli.Usagef("lockstep lock: PATH is missing: %s", cmd.UseLine())
 			case dash < 0 || len(args) == dash:

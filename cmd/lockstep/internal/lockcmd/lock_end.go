@@ -36,7 +36,7 @@ func keepOrRelease(ctx context.Context, out cli.Output, c *client.Cluster, all *
 	if failed {
 		for _, g := range all.All() {
 			out.Notef("the command failed, so %s stays locked; check what it left behind, then clear the lock: lockstep release %s --force",
-				g.Path(), prose.ShellQuote(g.Path()))
+				g.Path(), prose.ShellArg(g.Path(), "PATH"))
 		}
 		return
 	}
@@ -48,7 +48,7 @@ func keepOrRelease(ctx context.Context, out cli.Output, c *client.Cluster, all *
 	if err := freePersistent(ctx, out, c, all); err != nil { // the session may have ended while this process had no CPU time
 		for _, g := range all.All() {
 			out.Notef("no command has failed, but %s may stay locked: %s; to free it: lockstep release %s --force",
-				g.Path(), cli.Message(err), prose.ShellQuote(g.Path()))
+				g.Path(), cli.Message(err), prose.ShellArg(g.Path(), "PATH"))
 		}
 	}
 }

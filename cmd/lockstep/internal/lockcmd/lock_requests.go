@@ -31,7 +31,7 @@ func lockRequests(out cli.Output, command string, args []string) ([]client.LockR
 		if path, how := cutModeSuffix(args[i]); how != "" && w.Path == args[i] {
 			out.Notef("%s is the full name of this lock: the suffix %s is not a mode; "+
 				"to lock %s in that mode: %s; to silence this message, write the mode before the name, such as %s",
-				w.Path, how, path, prose.ShellQuote(how+":"+path), prose.ShellQuote("X:"+w.Path))
+				w.Path, how, path, how+":"+prose.ShellArg(path, "PATH"), "X:"+prose.ShellArg(w.Path, "PATH"))
 		}
 	}
 	return all, nil

@@ -128,7 +128,7 @@ func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []c
 		if !isOutage(err) || time.Until(r.deadline) <= outagePause {
 			if isOutage(err) || errors.Is(err, client.ErrTimeout) {
 				out.Notef("run %s has not started on this host; to see what has run: lockstep runs %s",
-					prose.ShellQuote(cmp.Or(r.id, r.schedule)), prose.ShellQuote(locks[0].Path))
+					prose.Escape(cmp.Or(r.id, r.schedule)), prose.ShellArg(locks[0].Path, "PATH"))
 			}
 			return err
 		}

@@ -61,7 +61,7 @@ func permitNumbers(
 		done := func() {}
 		if !f.skip || isInteractive(out) {
 			done = showProgress(out, cli.EndTimeout,
-				"waiting for the number of a permit, which an earlier holder still has: lockstep locks "+prose.ShellQuote(l.Path))
+				"waiting for the number of a permit, which an earlier holder still has: lockstep locks "+prose.ShellArg(l.Path, "PATH"))
 		}
 		numbers, err := taker.take(ctx, l)
 		done()

@@ -61,7 +61,7 @@ error. After a long one, it may skip to the present value.` + cli.StaleHelp,
 		case response.Value != nil:
 			err = printData(out.Stdout, response.Value.Data)
 		default:
-			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], prose.ShellQuote(args[0]))
+			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], prose.ShellArg(args[0], "PATH"))
 		}
 		if err == nil && response.Value == nil {
 			return cli.ExitError(cli.ExitFailure)
@@ -151,7 +151,7 @@ value was not cleared; 77 a permission is missing.`,
 		if f.untilReleased {
 			if f.token == 0 {
 				return cli.Usagef("lockstep set: --until-released needs a holder: give its --token, or call this from within `lockstep lock %s`",
-					args[0])
+					prose.ShellArg(args[0], "PATH"))
 			}
 			options = append(options, client.UntilReleased())
 		}

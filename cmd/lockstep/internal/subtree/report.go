@@ -91,6 +91,6 @@ func (c *Change) summarize(counts map[Outcome]int) {
 		c.Out.Notef("holders that were asked may still hold their locks; if they are gone, add --now")
 	}
 	if c.newer > 0 {
-		c.Out.Notef("grants that were made after the listing stay: %d; to see them: lockstep locks %s", c.newer, prose.ShellQuote(c.Path))
+		c.Out.Notef("grants that were made after the listing stay: %d; to see them: lockstep locks %s", c.newer, prose.ShellArg(c.Path, "PATH"))
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"lockstep/internal/clientconfig"
 	"lockstep/internal/localcluster"
+	"lockstep/internal/prose"
 )
 
 const (
@@ -285,11 +286,12 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 			lockstep = "./" + relative
 		}
 	}
+	lockstep = prose.ShellArg(lockstep, "lockstep")
 	where := ""
 	// Without a flag, a configuration file or a variable may lead to another cluster.
 	if found, err := clientconfig.Find(clientconfig.Request{}); filepath.Clean(c.layout.Root) != "data" || err != nil ||
 		found.DataDir != "data" {
-		where = " --data " + c.layout.Root
+		where = " --data " + prose.ShellArg(c.layout.Root, "DIR")
 	}
 	fmt.Fprintf(&b, "Try, in another terminal:\n"+
 		"  %s lock /demo%s -- sh -c 'echo \"holding with token $LOCKSTEP_TOKEN\"; sleep 30'\n  %s locks%s\n",
