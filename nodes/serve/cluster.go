@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/authz"
 	"lockstep/internal/diagnosis"
 )
 
@@ -148,14 +147,11 @@ func getCluster(q *request) {
 	s.statusCache.mu.Unlock()
 	// Before its first proof, this node may lack the rules that protect the counts of the other nodes.
 	proved, _ := s.fresh.last()
-	readsAll := q.conn.permissions(s).May(authz.Read, "/")
 	for _, n := range c.GetNodes() {
-		visible := readsAll && (!proved.mono.IsZero() || n.GetMember().GetNode() == s.id.Node)
-		if !visible && n.GetStatus() != nil {
-			hideCounts(n.GetStatus())
-		}
-		if !q.operator() {
-			HideSubjects(n.GetStatus())
+		visible := q.visibility()
+		visible.totals = visible.totals && (!proved.mono.IsZero() || n.GetMember().GetNode() == s.id.Node)
+		if n.GetStatus() != nil {
+			visible.filterStatus(n.GetStatus())
 		}
 	}
 	problems := diagnosis.Problems(c)

@@ -7,7 +7,6 @@ import (
 	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/authz"
 	"lockstep/nodes/protoconv"
 )
 
@@ -23,12 +22,7 @@ func (s *Server) probeQuorum() {
 // status replies with this node's status.
 func status(q *request) {
 	st := q.server.Status()
-	if !q.conn.permissions(q.server).May(authz.Read, "/") {
-		hideCounts(st)
-	}
-	if !q.operator() {
-		HideSubjects(st)
-	}
+	q.visibility().filterStatus(st)
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})
 }
 
@@ -36,6 +30,9 @@ func status(q *request) {
 func hideCounts(st *lockstepv1.Status) {
 	st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0, 0
 	st.Digest, st.DigestIndex = "", 0
+	for _, ca := range st.GetCertificates().GetCas() {
+		ca.Clients = 0
+	}
 	st.Clients, st.Requests = 0, 0
 	st.Backups, st.Capacity = nil, nil
 	st.DiskFree, st.AuditLost = nil, 0

@@ -35,6 +35,15 @@ func (v visibility) filterACL(list authz.List) authz.List {
 	return list.Own(v.principal)
 }
 
+func (v visibility) filterStatus(st *lockstepv1.Status) {
+	if !v.totals {
+		hideCounts(st)
+	}
+	if !v.operator {
+		HideSubjects(st)
+	}
+}
+
 func (v visibility) filterHistory(history *lockstepv1.History) {
 	if !v.totals {
 		for _, gap := range history.GetMissing() {

@@ -58,8 +58,13 @@ func validity(c *admin.Certificates) string {
 func (p *page) certificates(c Cluster) {
 	if len(c.CAs) > 1 {
 		t := newTable("CA", "VALID UNTIL", "TRUSTED BY", "CERTIFICATES OF", "CLIENTS>")
+		hidden := slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Status != nil && n.Status.CountsHidden })
 		for _, a := range c.CAs {
-			t.add(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedBy, ","), strings.Join(a.Nodes, ","), number(a.Clients))
+			clients := number(a.Clients)
+			if hidden { // 0 would suggest that the CA can be dropped
+				clients = "?"
+			}
+			t.add(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedBy, ","), strings.Join(a.Nodes, ","), clients)
 		}
 		p.table(t)
 		p.printf("\n")
