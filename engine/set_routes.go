@@ -205,7 +205,7 @@ func (e *Engine) spread(s *session, c *Spread) Result {
 		return rejection
 	}
 	if l, found := e.findLock(c.Path); found && l.used() {
-		return e.rejectRoutes("%[1]s itself is locked or has a value, and no cluster would own it: see `lockstep explain %[1]s`", c.Path)
+		return e.rejectRoutes("%s itself is locked or has a value, and no cluster would own it: see `lockstep explain PATH`", c.Path)
 	}
 	if e.countRecords(runBudget.kinds, authz.Span{From: c.Path, To: c.Path + "\x00"}) > 0 {
 		return e.rejectRoutes("%s itself has run records, and no cluster would own them: delete them first", c.Path)
