@@ -155,7 +155,8 @@ func (r *routesRun) move(ctx context.Context, opts *federation.MoveOptions, run 
 		r.out.Notef("there is nothing to move")
 	case len(targets) > 0 && !opts.DryRun:
 		for _, name := range slices.Compact(targets) {
-			r.out.Notef("older backups lack what has moved, so take one now: lockstep backup save DIRECTORY --cluster %s", name)
+			r.out.Notef("older backups lack what has moved, so take one now: lockstep backup save DIRECTORY --cluster %s",
+				prose.ShellArg(name, "CLUSTER"))
 		}
 	}
 	if err != nil && ctx.Err() != nil { // after a signal, nobody else prints the error
