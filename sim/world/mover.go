@@ -108,7 +108,11 @@ func activateAndSync(ctx context.Context, o *federation.Operator, opts federatio
 			err = errors.Join(err, o.Activate(ctx, m.Name, opts))
 		}
 	}
-	return errors.Join(err, o.Sync(ctx, federation.SyncOptions{}))
+	syncErr := o.Sync(ctx, federation.SyncOptions{})
+	if lost, is := errors.AsType[*federation.LostCopyError](syncErr); is { // an activation was interrupted
+		err = errors.Join(err, o.Activate(ctx, lost.Cluster, opts))
+	}
+	return errors.Join(err, syncErr)
 }
 
 // runMover runs a process that finds the federation through this cluster.

@@ -29,6 +29,15 @@ type ActivateOptions struct {
 	Clusters []string
 	// Copied, if not nil, is called for the settings that were copied.
 	Copied func(Difference)
+	// DataMissing, if not nil, is called for each range that a cluster is about to serve with missing
+	// or outdated values and run records, because it was wiped or its backup predates the range's arrival.
+	DataMissing func(routes.Route)
+}
+
+func (o ActivateOptions) reportMissing(r routes.Route) {
+	if o.DataMissing != nil {
+		o.DataMissing(r)
+	}
 }
 
 // Activate lets one wiped, restored or recovered cluster serve its predecessor's ranges, with the
@@ -61,6 +70,25 @@ func (o *Operator) Activate(ctx context.Context, name string, opts ActivateOptio
 		}
 		if err := o.admit(ctx, c, opts); err != nil {
 			return err
+		}
+	}
+	return o.finishActivation(ctx, name, opts)
+}
+
+// finishActivation syncs the active clusters. If both copies of a range that was moving to or from
+// the named cluster are lost, it reports that, and lets the target serve what is left.
+func (o *Operator) finishActivation(ctx context.Context, name string, opts ActivateOptions) error {
+	err := o.propagate(ctx, o.collectStatus(ctx), SyncOptions{Copied: opts.Copied})
+	if !isLostCopy(err) {
+		return err
+	}
+	for _, r := range o.clusters[name].table.Routes {
+		involved := r.Pending() && (r.Cluster == name || r.Source == name)
+		if involved && isLostCopy(o.finishHandoff(ctx, r, false /* allowLoss */)) {
+			opts.reportMissing(r)
+			if err := o.finishHandoff(ctx, r, true /* allowLoss */); err != nil {
+				return err
+			}
 		}
 	}
 	return o.propagate(ctx, o.collectStatus(ctx), SyncOptions{Copied: opts.Copied})
@@ -164,7 +192,7 @@ func (c *cluster) isListedBy(all []*cluster) bool {
 	})
 }
 
-// admit activates a cluster that has passed all checks. It is Confirm in tla/Move.tla.
+// admit activates a cluster that has passed all checks. It is Activate or Join in tla/Move.tla.
 func (o *Operator) admit(ctx context.Context, c *cluster, opts ActivateOptions) error {
 	all, copying := o.members(), SyncOptions{Copied: opts.Copied}
 	if err := o.refreshSettings(ctx, c, all, copying); err != nil {
@@ -182,7 +210,33 @@ func (o *Operator) admit(ctx context.Context, c *cluster, opts ActivateOptions) 
 	if !opts.First {
 		merged.Routes = reassignOrphans(merged)
 	}
+	// Activation replaces the backup's table, so an interrupted call could not report this afterward.
+	if err := c.reportMissingData(ctx, merged.Routes, opts); err != nil {
+		return err
+	}
 	return c.wrap(c.admin.ActivateCluster(ctx, merged, admin.Assertions{OldClusterStopped: opts.OldClusterStopped, First: opts.First}))
+}
+
+// reportMissingData reports the ranges that an inactive cluster accepted after its backup was taken.
+// Any records that it has there are from an earlier stay, or from a copy that may be partial.
+func (c *cluster) reportMissingData(ctx context.Context, merged routes.Routes, opts ActivateOptions) error {
+	saved := c.table.Routes
+	if len(saved) == 0 {
+		state, err := c.admin.Range(ctx, routes.Range{Prefix: routes.Root})
+		if err != nil {
+			return c.wrap(err)
+		}
+		if state.Records() > 0 { // the backup is older than the federation
+			saved = routes.AllTo(c.name)
+		}
+	}
+	for _, r := range merged.OwnedBy(c.name) {
+		differs := func(old routes.Route) bool { return old.Cluster != c.name || old.Pending() || old.Arrival != r.Arrival }
+		if !r.Pending() && (len(saved) == 0 || slices.ContainsFunc(saved.In(r.Range), differs)) {
+			opts.reportMissing(r)
+		}
+	}
+	return nil
 }
 
 // announce publishes the epochs and addresses of the inactive clusters, raises all token counters
@@ -229,7 +283,7 @@ func reassignOrphans(merged *routes.Table) routes.Routes {
 	}
 	for i, r := range all {
 		if !slices.Contains(names, r.Cluster) {
-			all[i] = routes.Route{Range: r.Range, Cluster: names[0], Number: r.Number + 1}
+			all[i] = routes.Route{Range: r.Range, Cluster: names[0], Number: r.Number + 1, Arrival: r.Number + 1}
 		}
 	}
 	return all

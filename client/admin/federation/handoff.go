@@ -27,6 +27,11 @@ func (e *LostCopyError) Error() string {
 // Unwrap returns [client.ErrInvalid].
 func (*LostCopyError) Unwrap() error { return client.ErrInvalid }
 
+func isLostCopy(err error) bool {
+	_, lost := errors.AsType[*LostCopyError](err)
+	return lost
+}
+
 // finishHandoffs exchanges the routes of some active clusters, and has each accept its pending
 // ranges. Unless prefix is empty, it handles only the handoffs that contain paths of that range.
 func (o *Operator) finishHandoffs(ctx context.Context, prefix string, names ...string) error {
@@ -37,9 +42,14 @@ func (o *Operator) finishHandoffs(ctx context.Context, prefix string, names ...s
 	for _, name := range names {
 		table := o.clusters[name].table
 		for _, r := range table.Routes {
-			if table.Awaits(r) && (prefix == "" || r.Prefix == table.Routes.Find(prefix).Prefix) {
-				results = append(results, o.finishHandoff(ctx, r, false /* allowLoss */))
+			if !table.Awaits(r) || prefix != "" && r.Prefix != table.Routes.Find(prefix).Prefix {
+				continue
 			}
+			err := o.finishHandoff(ctx, r, false /* allowLoss */)
+			if source := o.clusters[r.Source]; prefix == "" && source != nil && source.table != nil && !source.isActive() {
+				err = nil // the source's activation will finish it
+			}
+			results = append(results, err)
 		}
 	}
 	if len(results) == 0 {
@@ -52,7 +62,7 @@ func (o *Operator) finishHandoffs(ctx context.Context, prefix string, names ...s
 func (o *Operator) finishHandoff(ctx context.Context, r routes.Route, allowLoss bool) (err error) {
 	for range maxRounds {
 		err = o.accept(ctx, r, allowLoss)
-		_, lost := errors.AsType[*LostCopyError](err)
+		lost := isLostCopy(err)
 		if !lost && !errors.Is(err, client.ReasonRoutes) {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
@@ -118,6 +119,74 @@ func TestRemovalFinishesAPendingHandoff(t *testing.T) {
 			b.leavePending()
 			require.NoError(t, b.Operator.Remove(t.Context(), removed, "c", federation.MoveOptions{}))
 			require.Equal(t, "kept", b.get(owner, "/orders/1"))
+		})
+	}
+}
+
+// missingAfterActivating activates a cluster, and returns the ranges that were reported to lack data.
+func (b *bed) missingAfterActivating(name string) (missing []string) {
+	b.t.Helper()
+	opts := federation.ActivateOptions{OldClusterStopped: true, DataMissing: func(r routes.Route) { missing = append(missing, r.String()) }}
+	require.NoError(b.t, b.NewOperator(b.t, "c").Activate(b.t.Context(), name, opts))
+	return missing
+}
+
+func TestActivationNamesTheRangesThatTheBackupLacks(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		moveSlots := func(first uint32) {
+			require.NoError(t, b.Operator.Move(t.Context(), routes.Range{Prefix: "/s", First: first, Slots: 8}, "b", federation.MoveOptions{}))
+		}
+		require.NoError(t, b.Operator.Spread(t.Context(), "/s"))
+		moveSlots(0)
+		b.Move(t, "/kept", "b")
+		b.Move(t, "/returned", "b")
+		b.set("a", "/orders/1", "hidden in the backup")
+		b.leavePending()
+		backup := b.Clusters["b"].Backup()
+
+		b.Move(t, "/orders", "b")
+		b.Move(t, "/returned", "c")
+		b.Move(t, "/returned", "b")
+		moveSlots(8)
+		b.Move(t, "/", "b")
+		for range 2 { // the first activation renumbers all routes
+			b.Clusters["b"].Restore(backup)
+			require.Equal(t, []string{"/", "/orders", "/returned", "/s (slots 8-15)"}, b.missingAfterActivating("b"))
+		}
+		b.Clusters["b"].Restore(nil)
+		require.Len(t, b.missingAfterActivating("b"), 6)
+	})
+}
+
+func TestHandoffAfterBothSidesWereRestored(t *testing.T) {
+	for name, c := range map[string]struct {
+		sourceIntact, targetIntact bool
+		order, missing             []string
+		value                      string
+	}{
+		"the source has a copy": {sourceIntact: true, order: []string{"b", "a"}, value: "new"},
+		"the target has a copy": {targetIntact: true, order: []string{"b", "a"}, value: "new"},
+		"no copy, source first": {order: []string{"a", "b"}, missing: []string{"/orders"}, value: "old"},
+		"no copy, target first": {order: []string{"b", "a"}, missing: []string{"/orders"}, value: "old"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBed(t, func(t *testing.T, b *bed) {
+				b.set("a", "/orders/1", "old")
+				source, target := b.Clusters["a"].Backup(), b.Clusters["b"].Backup()
+				b.set("a", "/orders/1", "new")
+				b.leavePending()
+				if c.sourceIntact {
+					source = b.Clusters["a"].Backup()
+				}
+				if c.targetIntact {
+					target = b.Clusters["b"].Backup()
+				}
+				b.Clusters["a"].Restore(source)
+				b.Clusters["b"].Restore(target)
+				require.Empty(t, b.missingAfterActivating(c.order[0]))
+				require.Equal(t, c.missing, b.missingAfterActivating(c.order[1]))
+				require.Equal(t, c.value, b.get("b", "/orders/1"))
+			})
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/api/routes"
 	"lockstep/client/admin/federation"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/internal/validate"
@@ -24,6 +25,9 @@ cluster joins with "lockstep routes add" instead.
 The cluster does not know all the locks that its predecessor granted. Make sure that the old nodes
 stay off, wait for the longest session or lease TTL, and pass --old-cluster-stopped. The flag covers
 all inactive clusters. The command fails if an old node responds.
+
+The command names each range whose data the cluster lacks, because it was wiped or its backup was
+taken before the range arrived.
 
 Pass --address for each cluster that has new addresses. At a wiped cluster, also pass the address
 of an active one. If no cluster is active, list all of them with --clusters. If none has ever
@@ -49,6 +53,10 @@ can hold the same lock.`,
 	flags.StringSliceVar(&opts.Clusters, "clusters", nil, "assert that these comma-separated `names` are all the clusters")
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
 		opts.Copied = r.noteCopied
+		opts.DataMissing = func(route routes.Route) {
+			out.Notef("warning: cluster %s lacks the data of %s: its values and run records may be missing or outdated",
+				route.Cluster, route.String())
+		}
 		if err := r.operator.Activate(ctx, args[0], opts); err != nil {
 			return err
 		}
