@@ -66,7 +66,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 	var history string
 	harness.Eventually(t, "the audit log has the revocation", func() bool {
 		history = run(0, "history --action permissions-set -o json")
-		return strings.Contains(history, `"password `+id+` of ci revoked"`)
+		return strings.Contains(history, `"+ revocation of ci; password `+id+` of ci revoked"`)
 	})
 	assert.Contains(t, history, `"password `+id+` of ci issued: expires 2200-01-31T00:00:00Z, from 10.0.0.0/8 ::1/128"`)
 	assert.Contains(t, history, `"password `+id+` of ci limited: expires 2200-01-31T00:00:00Z, from anywhere"`)

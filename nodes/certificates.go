@@ -50,7 +50,7 @@ func (n *Node) WouldCutOff(ctx context.Context, list *authz.List, confirmed bool
 	const renew = "first give it a new one, with `lockstepd certs renew`"
 	switch {
 	case affected != "" && remaining <= voters/2:
-		return affected + " uses a certificate that this revokes, and the cluster would lose its quorum: " + renew
+		return affected + " uses a certificate that this revokes, and the cluster would lose its quorum, which no flag allows: " + renew
 	case affected != "" && !confirmed:
 		return affected + " uses a certificate that this revokes, and would be disconnected: " + renew + ", or confirm that you want this"
 	}

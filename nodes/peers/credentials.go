@@ -2,6 +2,7 @@ package peers
 
 import (
 	"maps"
+	"net/netip"
 
 	"lockstep/transport"
 )
@@ -42,7 +43,11 @@ func (m *Manager) Credentials() map[Credential]int {
 	m.mu.Unlock()
 	counted := map[transport.Peer]bool{} // a gateway may admit several clients for one connection
 	for _, conn := range m.accepted() {
-		if peer := conn.Peer(); !counted[peer] && m.revoked(peer) == "" {
+		peer := conn.Peer()
+		if _, err := netip.ParseAddr(peer.Address); err == nil {
+			continue // without a port, this is the extra client that a host's Redis connections share
+		}
+		if !counted[peer] && m.revoked(peer) == "" {
 			counted[peer] = true
 			all[credentialOf(peer)]++
 		}

@@ -92,9 +92,10 @@ type aclFlags struct {
 	// version, unless it is 0, is from file. The list that "lockstep acl" shows must still have it.
 	file    string
 	version uint64
-	// revoke has the revocations to add, as typed. untilNow is set if there is one, without a time.
-	revoke   []admin.RevokedCertificate
-	untilNow bool
+	// revoke has the revocations to add, as typed.
+	revoke []admin.RevokedCertificate
+	// untilNow is set if revoke has one entry without a time, and unused if it is from unusedCertificates.
+	untilNow, unused bool
 }
 
 func addACLFlags(cmd *cobra.Command) *aclFlags {

@@ -100,6 +100,9 @@ func (f *aclFlags) resolveRevocations(ctx context.Context, e *everywhere) (*revo
 			return nil, err
 		}
 	}
+	if f.unused {
+		r.addReplaced()
+	}
 	return r, nil
 }
 
@@ -128,7 +131,7 @@ func (a *aclChange) pending() bool {
 // summarize returns the change of the first cluster whose list changes, with the losses of all. It names the affected passwords.
 func summarize(out cli.Output, changes []aclChange) render.AccessChange {
 	i := slices.IndexFunc(changes, func(c aclChange) bool { return c.now != nil && c.pending() })
-	if i >= 0 {
+	if i >= 0 && (changes[i].flags.dryRun || changes[i].result.Changed) {
 		printAffectedPasswords(out, changes[i].now, changes[i].next)
 	}
 	result := changes[max(i, 0)].result

@@ -71,7 +71,7 @@ nothing known; 69 a node or a cluster has not confirmed it.`,
 			}
 			flags.untilNow = len(unused) == 0
 			if len(unused) > 0 {
-				flags.revoke = unused
+				flags.revoke, flags.unused = unused, true
 			}
 		default:
 			flags.untilNow = true
@@ -156,6 +156,23 @@ func (r *revocation) addUntilNow(ctx context.Context, typed admin.RevokedCertifi
 	}
 	<-secondEnds
 	return nil
+}
+
+// addReplaced revokes the former certificates of members that have the same issue time as the
+// current ones. A revocation by time cannot tell them apart.
+func (r *revocation) addReplaced() {
+	var all []admin.Credential
+	for _, n := range slices.Concat(r.seen...) {
+		all = append(all, n.Credentials...)
+	}
+	current := slices.DeleteFunc(slices.Clone(all), func(c admin.Credential) bool { return !c.Own })
+	for _, c := range all {
+		inUse := func(own admin.Credential) bool { return own.Serial == c.Serial }
+		successor := func(own admin.Credential) bool { return own.Principal == c.Principal && own.Issued.Equal(c.Issued) }
+		if slices.ContainsFunc(current, successor) && !slices.ContainsFunc(current, inUse) {
+			r.entries = append(r.entries, admin.RevokedCertificate{Principal: c.Principal, Serial: c.Serial})
+		}
+	}
 }
 
 func (r *revocation) covers(c admin.Credential) bool {
