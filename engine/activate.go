@@ -8,7 +8,7 @@ import (
 )
 
 // ActivateCluster lets a new, wiped or restored cluster serve. No other command does. Without an
-// assertion, it only joins an empty cluster that owns nothing. It is Confirm in tla/Move.tla.
+// assertion, it only joins an empty cluster that owns nothing. It is Activate or Join in tla/Move.tla.
 //
 //lockstep:command 42
 type ActivateCluster struct {

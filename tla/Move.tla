@@ -6,66 +6,89 @@
 (*                                                                         *)
 (* WHAT IT MODELS. Each cluster has a table with a route for each path:    *)
 (* its owner, and a number from a token counter. The source of a move      *)
-(* drains a range. When that is idle, the mover copies its values and      *)
-(* compares them. The source then gives the range away, and the target     *)
-(* serves it once it sees a table that says so. Ranges are sets of paths,  *)
-(* and may be nested like "/", a namespace and its slots.                  *)
+(* drains a range: it parks the waiters, and grants only nested requests.  *)
+(* The mover freezes the idle range and copies its values. The source then *)
+(* transfers it, which leaves a pending route with a digest. The target    *)
+(* accepts the route if its copy matches, and only then can the source's   *)
+(* copy be deleted. Ranges are sets of paths, and may be nested like "/",  *)
+(* a namespace and its slots.                                              *)
 (*                                                                         *)
 (* Movers have no variables. Whatever one may have read stays available    *)
-(* for ever, and arrives at any time and any number of times. That covers  *)
+(* forever, and arrives at any time and any number of times. That covers   *)
 (* any number of rival and stalled movers.                                 *)
 (*                                                                         *)
-(* A cluster may be restored to any table that it ever had, also one that  *)
+(* A cluster may be restored to any table that it ever had, even one that  *)
 (* an earlier restore has undone, or be wiped. It then has a new epoch,    *)
-(* and serves nothing until it has merged the tables of all clusters.      *)
+(* and serves nothing until it is activated with the tables of all         *)
+(* clusters.                                                               *)
 (*                                                                         *)
-(* WHAT IT ASSUMES. The nodes of the old epoch have stopped, and the token *)
-(* counter of the new one is not below theirs (guarantee 20).              *)
+(* To keep the state space small, each configuration selects its Features: *)
+(* "waiters" adds queues, "predecessor" lets the old nodes outlive a       *)
+(* restore, "join" adds a previously used cluster, and "removal" removes   *)
+(* one.                                                                    *)
+(*                                                                         *)
+(* WHAT IT ASSUMES. The operator asserts that the old nodes have stopped   *)
+(* only when that is true. No token counter runs ahead of the wall clock.  *)
+(* Digests do not collide.                                                 *)
 (*                                                                         *)
 (* WHAT IT LEAVES OUT. Each cluster is one log, and orders its own grants  *)
 (* as Fencing says. Paths are independent, so there is no lock on a prefix *)
-(* that is divided. The set of clusters is fixed. Clients, retries and     *)
-(* watches are not modelled, nor are the grants that a restore loses.      *)
+(* that is divided. Clients, retries, watches and queue order are not      *)
+(* modeled, nor are the grants that a restore loses. AcceptRange is one    *)
+(* step, because the engine rejects it if a page arrived after the leader  *)
+(* hashed the copy.                                                        *)
 (*                                                                         *)
-(* STANDS FOR. Packages api/routes and client/admin/federation, and the       *)
+(* STANDS FOR. Packages api/routes and client/admin/federation, and the    *)
 (* engine's commands for them. The engine rejects a rival's drain until    *)
 (* the first one has lapsed.                                               *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 
-CONSTANTS Cluster, Path, Range, MaxUses, MaxDrains, MaxRestores, Mutant
+CONSTANTS Cluster, Path, Range, Features, MaxUses, MaxDrains, MaxRestores, Mutant
 
 VARIABLES
     \* For each cluster:
-    table,    \* its routes, the epochs that it knows, its token counter, and whether it is confirmed
-    busy,     \* the paths that have a grant, a waiter or a lock delay
+    table,    \* its routes, what it knows of the clusters, its token counter, and whether it is active
+    busy,     \* the paths that have a grant or a lock delay
+    waiting,  \* the paths that have a waiter
     value,    \* the version of each path's value
-    drain,    \* the range that takes no new requests, with its target and its number
+    drain,    \* the draining range, with its target and its number
     copied,   \* for each range, the highest number of a page that has arrived
+    old,      \* the paths that its predecessor still serves, and the predecessor's counter
     \* What movers may have read:
-    tables,   \* every table, as it was when its routes or epochs changed
+    tables,   \* every table, as it was when its routes or clusters changed
     pages,    \* values on their way to a cluster
-    checked,  \* the drains whose values were found at their targets
+    checked,  \* the drains whose values were found at their targets, with their digests
     \* Only for invariants and bounds:
     issued,   \* the last token or version that each cluster has issued for each path
     latest,   \* the version that each path must have
     lost,     \* the paths whose newest state a restore has destroyed, until they are served again
     count     \* how many uses, drains and restores there were
 
-vars == << table, busy, value, drain, copied, tables, pages, checked, issued, latest, lost, count >>
+vars == << table, busy, waiting, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
 
 Highest(S) == CHOOSE n \in S : \A m \in S : n >= m
 Newest(routes) == CHOOSE r \in routes : \A s \in routes : r.number >= s.number
 
-NoRoute == [owner |-> 0, number |-> 0]
-NoDrain == [range |-> {}, from |-> 0, to |-> 0, number |-> 0]
 NoValue == 0
 Saved == 99  \* whatever the backup has
+Route(cluster, n) == [owner |-> cluster, number |-> n, source |-> 0, digest |-> NoValue]
+NoRoutes == [p \in Path |-> Route(0, 0)]
+NoDrain == [range |-> {}, from |-> 0, to |-> 0, number |-> 0, frozen |-> FALSE]
 
-Serves(c, p) == table[c].confirmed /\ table[c].routes[p].owner = c
+Leaver == 1  \* a table's stage describes this cluster
+Joiner == IF "join" \in Features THEN Highest(Cluster) ELSE 0
+JoinerCounter == 3  \* the last token that it issued as a standalone cluster
+
+Pending(route) == route.source # 0
+ServedBy(route, c) == route.owner = c /\ (Mutant = "servesPendingRoute" \/ ~Pending(route))
+Serves(c, p) == table[c].active /\ ServedBy(table[c].routes[p], c)
+Awaits(c, p) == table[c].active /\ table[c].routes[p].owner = c /\ Pending(table[c].routes[p])
 Admits(c, p) == Serves(c, p) /\ p \notin drain[c].range
 Idle(c) == busy[c] \cap drain[c].range = {}
+Removed(c) == c = Leaver /\ table[c].stage = "removed"
 Epoch(c) == table[c].epochs[c]
+NewestRoute(p) == Newest({t.routes[p] : t \in tables})
 NextNumber(c) == table[c].counter + 1
 DrawNumber(c) == table' = [table EXCEPT ![c].counter = NextNumber(c)]
 
@@ -73,17 +96,25 @@ Publish(c, t) ==
     /\ table' = [table EXCEPT ![c] = t]
     /\ tables' = tables \cup {t}
 
+\* TransferRange names its drain, so the checks of an ended drain are useless.
+ReplaceDrain(c, d) ==
+    /\ drain' = [drain EXCEPT ![c] = d]
+    /\ checked' = {k \in checked : k.drain.from # c \/ Mutant = "givesAfterTheDrain"}
+
+EmptyTable(c) ==
+    [of |-> c, active |-> FALSE, counter |-> 1, epochs |-> [x \in Cluster |-> 0], stage |-> "member", routes |-> NoRoutes]
 FirstTable(c) ==
-    [of |-> c, confirmed |-> TRUE, counter |-> 1, epochs |-> [x \in Cluster |-> 0],
-     routes |-> [p \in Path |-> [owner |-> 1, number |-> 1]]]
-EmptyTable(c) == [FirstTable(c) EXCEPT !.routes = [p \in Path |-> NoRoute]]
+    IF c = Joiner THEN [EmptyTable(c) EXCEPT !.counter = JoinerCounter]
+    ELSE [EmptyTable(c) EXCEPT !.active = TRUE, !.routes = [p \in Path |-> Route(1, 1)]]
 
 Init ==
     /\ table = [c \in Cluster |-> FirstTable(c)]
     /\ busy = [c \in Cluster |-> {}]
+    /\ waiting = [c \in Cluster |-> {}]
     /\ value = [c \in Cluster |-> [p \in Path |-> IF c = 1 THEN 1 ELSE NoValue]]
     /\ drain = [c \in Cluster |-> NoDrain]
     /\ copied = [c \in Cluster |-> [r \in Range |-> 0]]
+    /\ old = [c \in Cluster |-> [paths |-> {}, counter |-> 0]]
     /\ tables = {FirstTable(c) : c \in Cluster}
     /\ pages = {}
     /\ checked = {}
@@ -95,185 +126,336 @@ Init ==
 ----------------------------------------------------------------------------
 (* Clients *)
 
-Issue(c, p) ==
+Issue(c, p, number) ==
     /\ count.uses < MaxUses
     /\ count' = [count EXCEPT !.uses = @ + 1]
-    /\ DrawNumber(c)
-    /\ issued' = [issued EXCEPT ![c][p] = NextNumber(c)]
+    /\ issued' = [issued EXCEPT ![c][p] = number]
 
-\* A drain rejects new requests, but the queue is still served.
+\* Any request may be nested in a grant that stands in the draining range.
+MayBeNested(c) == IF Mutant = "nestedInAnotherRange" THEN busy[c] # {} ELSE ~Idle(c)
+
+\* It grants a new request or a waiter. Waiters that a drain keeps from this step are parked.
 Grant(c, p) ==
-    /\ Admits(c, p) \/ p \in busy[c] \/ (Mutant = "grantsWhileDraining" /\ Serves(c, p))
-    /\ Issue(c, p)
+    /\ Serves(c, p) \/ (Mutant = "grantsMovedWaiter" /\ p \in waiting[c])
+    /\ \/ p \notin drain[c].range
+       \/ MayBeNested(c)
+       \/ Mutant = "grantsWhileDraining"
+       \/ (Mutant = "grantsParkedWaiter" /\ p \in waiting[c])
+    /\ Issue(c, p, NextNumber(c))
+    /\ DrawNumber(c)
     /\ busy' = [busy EXCEPT ![c] = @ \cup {p}]
-    /\ UNCHANGED << value, drain, copied, tables, pages, checked, latest, lost >>
+    /\ UNCHANGED << waiting, value, drain, copied, old, tables, pages, checked, latest, lost >>
 
-\* During a drain, only holders write.
+Enqueue(c, p) ==
+    /\ "waiters" \in Features
+    /\ p \in busy[c]
+    /\ waiting' = [waiting EXCEPT ![c] = @ \cup {p}]
+    /\ UNCHANGED << table, busy, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
+
+\* A long queue takes several entries to end after the commit point.
+RedirectWaiters(c, p) ==
+    /\ p \in waiting[c]
+    /\ ~Serves(c, p)
+    /\ waiting' = [waiting EXCEPT ![c] = @ \ {p}]
+    /\ UNCHANGED << table, busy, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
+
+\* In a frozen range, only holders write.
 Write(c, p) ==
-    /\ Admits(c, p) \/ p \in busy[c] \/ (Mutant = "writesWhileDraining" /\ Serves(c, p))
-    /\ Issue(c, p)
+    /\ Serves(c, p)
+    /\ Admits(c, p) \/ ~drain[c].frozen \/ p \in busy[c] \/ Mutant = "writesWhileFrozen"
+    /\ Issue(c, p, NextNumber(c))
+    /\ DrawNumber(c)
     /\ value' = [value EXCEPT ![c][p] = NextNumber(c)]
     /\ latest' = [latest EXCEPT ![p] = NextNumber(c)]
-    /\ UNCHANGED << busy, drain, copied, tables, pages, checked, lost >>
+    /\ UNCHANGED << busy, waiting, drain, copied, old, tables, pages, checked, lost >>
 
 BecomeIdle(c, p) ==
     /\ p \in busy[c]
     /\ busy' = [busy EXCEPT ![c] = @ \ {p}]
-    /\ UNCHANGED << table, value, drain, copied, tables, pages, checked, issued, latest, lost, count >>
+    /\ UNCHANGED << table, waiting, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
 
 ----------------------------------------------------------------------------
 (* A move *)
 
-\* A cluster has one drain. That of a rival replaces it.
+\* A cluster has one drain, which a rival's replaces. Only one configuration explores its writable phase.
 Drain(c, r, to) ==
     /\ count.drains < MaxDrains
     /\ to # c
+    /\ to # Leaver \/ table[c].stage = "member" \/ Mutant = "drainsToTheLeaver"
     /\ IF Mutant = "givesTheInnerRange" THEN \E p \in r : Serves(c, p) ELSE \A p \in r : Serves(c, p)
     /\ count' = [count EXCEPT !.drains = @ + 1]
     /\ DrawNumber(c)
-    /\ drain' = [drain EXCEPT ![c] = [range |-> r, from |-> c, to |-> to, number |-> NextNumber(c)]]
-    /\ UNCHANGED << busy, value, copied, tables, pages, checked, issued, latest, lost >>
+    /\ ReplaceDrain(c, [range |-> r, from |-> c, to |-> to, number |-> NextNumber(c), frozen |-> ("waiters" \notin Features)])
+    /\ UNCHANGED << busy, waiting, value, copied, old, tables, pages, issued, latest, lost >>
+
+Freeze(c) ==
+    /\ drain[c] # NoDrain
+    /\ drain' = [drain EXCEPT ![c].frozen = TRUE]
+    /\ UNCHANGED << table, busy, waiting, value, copied, old, tables, pages, checked, issued, latest, lost, count >>
 
 Lapse(c) ==
     /\ drain[c] # NoDrain
-    /\ drain' = [drain EXCEPT ![c] = NoDrain]
-    /\ UNCHANGED << table, busy, value, copied, tables, pages, checked, issued, latest, lost, count >>
+    /\ ReplaceDrain(c, NoDrain)
+    /\ UNCHANGED << table, busy, waiting, value, copied, old, tables, pages, issued, latest, lost, count >>
 
 Pages(r, to, number, values) ==
     {[range |-> r, to |-> to, number |-> number, path |-> p, value |-> values[p]] : p \in r}
 
-\* The source answers only while the drain lasts and the range is idle. So all pages with one number
-\* agree, and their order does not matter.
+Frozen(c) == drain[c].frozen \/ (Mutant = "skipsTheFreeze" /\ drain[c] # NoDrain)
+
+\* The mover reads only while the range is frozen and idle. So all pages with one number agree, and
+\* their order does not matter.
 ReadValues(c) ==
-    /\ drain[c] # NoDrain
+    /\ Frozen(c)
     /\ Idle(c) \/ Mutant \in {"readsWhileBusy", "givesWhileBusy"}
     /\ pages' = pages \cup Pages(drain[c].range, drain[c].to, drain[c].number, value[c])
-    /\ UNCHANGED << table, busy, value, drain, copied, tables, checked, issued, latest, lost, count >>
+    /\ UNCHANGED << table, busy, waiting, value, drain, copied, old, tables, checked, issued, latest, lost, count >>
 
 Outdated(m) ==
-    CASE Mutant = "lateCopy" -> FALSE
+    CASE Awaits(m.to, m.path) -> m.number # table[m.to].routes[m.path].number
+      [] Mutant = "lateCopy" -> FALSE
       [] Mutant = "lateCopyOfAnotherRange" -> copied[m.to][m.range] > m.number
       [] OTHER -> \E r \in Range : m.path \in r /\ copied[m.to][r] > m.number
 
-\* An unconfirmed cluster does not know yet which values are its own.
+\* An inactive cluster does not know yet which values are its own.
 CopyValues(m) ==
-    /\ table[m.to].confirmed \/ Mutant = "copiesToTheUnconfirmed"
+    /\ table[m.to].active \/ Mutant = "copiesToTheInactive"
+    /\ ~Removed(m.to)
     /\ ~Serves(m.to, m.path) \/ Mutant = "copiesToTheOwner"
+    /\ table[m.to].routes[m.path].source # m.to \/ Mutant = "deletesBeforeAcceptance"
     /\ ~Outdated(m)
     /\ value' = [value EXCEPT ![m.to][m.path] = m.value]
     /\ copied' = [copied EXCEPT ![m.to][m.range] = m.number]
-    /\ UNCHANGED << table, busy, drain, tables, pages, checked, issued, latest, lost, count >>
+    /\ UNCHANGED << table, busy, waiting, drain, old, tables, pages, checked, issued, latest, lost, count >>
 
 \* Equal values are not enough: until the target has seen this drain's number, it accepts older pages.
 CompareValues(c) ==
-    LET d == drain[c] IN
-    /\ d # NoDrain
+    LET d == drain[c]
+        digest == [p \in Path |-> IF p \in d.range THEN value[d.to][p] ELSE NoValue]
+    IN
+    /\ Frozen(c)
     /\ Idle(c) \/ Mutant = "givesWhileBusy"
     /\ copied[d.to][d.range] = d.number \/ Mutant = "skipsTheCopy"
-    /\ \A p \in d.range : value[d.to][p] = value[c][p] \/ Mutant = "noDigest"
-    /\ checked' = checked \cup {d}
-    /\ UNCHANGED << table, busy, value, drain, copied, tables, pages, issued, latest, lost, count >>
+    /\ \A p \in d.range : digest[p] = value[c][p] \/ Mutant = "noDigest"
+    /\ checked' = checked \cup {[drain |-> d, digest |-> digest]}
+    /\ UNCHANGED << table, busy, waiting, value, drain, copied, old, tables, pages, issued, latest, lost, count >>
 
-\* The commit point. From now on, empty pages may delete the source's values.
-TransferRange(d) ==
-    LET c == d.from
-        route == [owner |-> d.to, number |-> NextNumber(c)]
-        routes == [p \in Path |-> IF p \in d.range THEN route ELSE table[c].routes[p]]
+\* The commit point. From now on, movers may try to delete the source's values with empty pages.
+TransferRange(k) ==
+    LET d == k.drain
+        c == d.from
+        routes == [p \in Path |->
+            IF p \in d.range THEN [owner |-> d.to, number |-> NextNumber(c), source |-> c, digest |-> k.digest[p]]
+            ELSE table[c].routes[p]]
     IN
     /\ drain[c] = d \/ (Mutant = "givesAfterTheDrain" /\ \A p \in d.range : Serves(c, p))
-    /\ Publish(c, [table[c] EXCEPT !.routes = routes, !.counter = route.number])
-    /\ drain' = [drain EXCEPT ![c] = NoDrain]
-    /\ pages' = pages \cup Pages(d.range, c, route.number, [p \in Path |-> NoValue])
-    /\ UNCHANGED << busy, value, copied, checked, issued, latest, lost, count >>
+    /\ Publish(c, [table[c] EXCEPT !.routes = routes, !.counter = NextNumber(c)])
+    /\ ReplaceDrain(c, NoDrain)
+    /\ pages' = pages \cup Pages(d.range, c, NextNumber(c), [p \in Path |-> NoValue])
+    /\ UNCHANGED << busy, waiting, value, copied, old, issued, latest, lost, count >>
+
+\* A cluster begins to serve some paths. The lost ones continue from these values.
+Resume(paths, values) ==
+    /\ lost' = lost \ paths
+    /\ latest' = [p \in Path |-> IF p \in lost \cap paths THEN values[p] ELSE latest[p]]
 
 \* Tables are merged path by path. The higher number wins, not the narrower range.
 Merged(c, ts) ==
     [p \in Path |-> Newest({t.routes[p] : t \in IF Mutant = "lateTable" THEN ts ELSE ts \cup {table[c]}})]
-Gained(c, ts) == {p \in Path : Merged(c, ts)[p].owner = c /\ ~Serves(c, p)}
+Gained(c, ts) == {p \in Path : ServedBy(Merged(c, ts)[p], c) /\ ~Serves(c, p)}
 
-\* A cluster draws a new number for the paths that it begins to serve, above the counters of the tables.
-\* The number of the source is not enough: a second restore may bring back a move that the first had
-\* undone, and the source has issued tokens in between.
-Merge(c, ts) ==
+\* A cluster gains only paths that it had accepted before a restore. They get a new number.
+Merge(c, ts, clock) ==
     LET merged == Merged(c, ts)
-        keeps == Mutant = (IF table[c].confirmed THEN "targetKeepsTheNumber" ELSE "restoredKeepsTheNumber")
-        renumbered == IF keeps THEN {} ELSE Gained(c, ts)
+        renumbered == IF Mutant = "restoredKeepsTheNumber" THEN {} ELSE Gained(c, ts)
         seen == IF Mutant = "counterNotRaised" THEN {table[c]} ELSE ts \cup {table[c]}
-        counter == Highest({t.counter : t \in seen}) + (IF renumbered = {} THEN 0 ELSE 1)
-        routes == [p \in Path |-> IF p \in renumbered THEN [owner |-> c, number |-> counter] ELSE merged[p]]
+        counter == Highest({t.counter : t \in seen} \cup {clock}) + (IF renumbered = {} THEN 0 ELSE 1)
+        routes == [p \in Path |-> IF p \in renumbered THEN Route(c, counter) ELSE merged[p]]
     IN
-    /\ Publish(c, [table[c] EXCEPT !.routes = routes, !.counter = counter, !.confirmed = TRUE])
-    /\ lost' = lost \ Gained(c, ts)
+    Publish(c, [table[c] EXCEPT !.routes = routes, !.counter = counter, !.active = TRUE])
 
-SameEpochs(c, t) == t.epochs = table[c].epochs
+Agrees(c, t) == t.epochs = table[c].epochs /\ t.stage = table[c].stage
 
-\* An unconfirmed table may have a move that an earlier restore has undone, while the range has gone to a
+\* An inactive table may have a move that an earlier restore has undone, while the range has gone to a
 \* third cluster. That takes three clusters and two restores, which is more than any configuration has.
 SetRoutes(c, t) ==
-    /\ table[c].confirmed
-    /\ t.confirmed
-    /\ SameEpochs(c, t) \/ Mutant = "epochsIgnored"
+    /\ table[c].active
+    /\ t.active
+    /\ ~Removed(c) \/ Mutant = "removalNotFinal"
+    /\ Agrees(c, t) \/ Mutant = "epochsIgnored"
     /\ Merged(c, {t}) # table[c].routes
-    /\ Merge(c, {t})
-    /\ latest' = [p \in Path |-> IF p \in lost \cap Gained(c, {t}) THEN value[c][p] ELSE latest[p]]
-    /\ UNCHANGED << busy, value, drain, copied, pages, checked, issued, count >>
+    /\ Merge(c, {t}, 0)
+    /\ Resume(Gained(c, {t}), value[c])
+    /\ UNCHANGED << busy, waiting, value, drain, copied, old, pages, checked, issued, count >>
+
+\* The paths that share the target's pending route for p, and whether cluster x has an intact copy.
+Handoff(c, p) == {q \in Path : Awaits(c, q) /\ table[c].routes[q].number = table[c].routes[p].number}
+Intact(x, c, p) == \A q \in Handoff(c, p) : value[x][q] = table[c].routes[q].digest
+
+\* These pages may be wrong, because the source may have been restored or cleaned.
+Recopy(c, p) ==
+    LET route == table[c].routes[p] IN
+    /\ Awaits(c, p)
+    /\ ~Intact(c, c, p)
+    /\ value[c][p] # value[route.source][p]
+    /\ Handoff(c, p) \in Range
+    /\ pages' = pages \cup Pages(Handoff(c, p), c, route.number, value[route.source])
+    /\ UNCHANGED << table, busy, waiting, value, drain, copied, old, tables, checked, issued, latest, lost, count >>
+
+\* If the source's copy is gone too, the operator accepts the loss. The source's number is not enough: a
+\* second restore may bring back a move that the first had undone, with tokens issued in between.
+AcceptRange(c, p) ==
+    LET route == table[c].routes[p]
+        number == IF Mutant = "targetKeepsTheNumber" THEN route.number ELSE NextNumber(c)
+        routes == [q \in Path |-> IF q \in Handoff(c, p) THEN Route(c, number) ELSE table[c].routes[q]]
+    IN
+    /\ Awaits(c, p)
+    /\ Intact(c, c, p) \/ ~Intact(route.source, c, p) \/ Mutant = "acceptsWithoutDigest"
+    /\ Publish(c, [table[c] EXCEPT !.routes = routes, !.counter = NextNumber(c)])
+    /\ Resume(Handoff(c, p), value[c])
+    /\ UNCHANGED << busy, waiting, value, drain, copied, old, pages, checked, issued, count >>
 
 ----------------------------------------------------------------------------
-(* A restore *)
+(* Restoring, activating and joining *)
 
 Backups(c) == {t \in tables : t.of = c} \cup {EmptyTable(c)}
 
-\* The path was the cluster's own, or only the cluster knew where it had gone.
-Destroys(c, backup, p) ==
-    LET route == Newest({t.routes[p] : t \in tables}) IN
-    route.owner = c \/ (backup.routes[p] # route /\ \A x \in Cluster \ {c} : table[x].routes[p] # route)
+\* Only a restore of this cluster may lose the path's value. The oracles use the same rule.
+Keeper(p) == IF Pending(NewestRoute(p)) THEN NewestRoute(p).source ELSE NewestRoute(p).owner
 
+\* From this step on, movers reach the new nodes, while clients may still reach the old ones.
 Restore(c, backup) ==
     /\ count.restores < MaxRestores
+    /\ old[c].paths = {}
     /\ count' = [count EXCEPT !.restores = @ + 1]
-    /\ Publish(c, [backup EXCEPT !.confirmed = (Mutant = "restoredServes"), !.counter = table[c].counter,
+    /\ Publish(c, [backup EXCEPT !.active = (Mutant = "restoredServes"), !.counter = table[c].counter,
                                  !.epochs = [backup.epochs EXCEPT ![c] = Epoch(c) + 1]])
+    /\ old' = IF "predecessor" \in Features /\ table[c].active
+              THEN [old EXCEPT ![c] = [paths |-> {p \in Path : Serves(c, p)}, counter |-> table[c].counter]]
+              ELSE old
     /\ busy' = [busy EXCEPT ![c] = {}]
+    /\ waiting' = [waiting EXCEPT ![c] = {}]
     /\ value' = [value EXCEPT ![c] = [p \in Path |-> Saved]]
-    /\ drain' = [drain EXCEPT ![c] = NoDrain]
+    /\ ReplaceDrain(c, NoDrain)
     /\ copied' = [copied EXCEPT ![c] = [r \in Range |-> 0]]
-    /\ lost' = lost \cup {p \in Path : Destroys(c, backup, p)}
-    /\ UNCHANGED << pages, checked, issued, latest >>
+    /\ lost' = lost \cup {p \in Path : Keeper(p) = c}
+    /\ UNCHANGED << pages, issued, latest >>
+
+PredecessorGrants(c, p) ==
+    /\ p \in old[c].paths
+    /\ Issue(c, p, old[c].counter + 1)
+    /\ old' = [old EXCEPT ![c].counter = @ + 1]
+    /\ UNCHANGED << table, busy, waiting, value, drain, copied, tables, pages, checked, latest, lost >>
+
+\* The operator stops it, or it learns of its successor.
+PredecessorStops(c) ==
+    /\ old[c].paths # {}
+    /\ old' = [old EXCEPT ![c].paths = {}]
+    /\ UNCHANGED << table, busy, waiting, value, drain, copied, tables, pages, checked, issued, latest, lost, count >>
 
 \* From now on, the cluster rejects tables that were read before. Its drain ends, because the target may
-\* have lost the values. The news itself may be outdated.
+\* be leaving.
+SetClusters(c, epochs, stage) ==
+    /\ ~Removed(c)
+    /\ Publish(c, [table[c] EXCEPT !.epochs = epochs, !.stage = stage])
+    /\ IF Mutant = "drainOutlivesTheTarget" THEN UNCHANGED << drain, checked >> ELSE ReplaceDrain(c, NoDrain)
+    /\ UNCHANGED << busy, waiting, value, copied, old, pages, issued, latest, lost, count >>
+
+\* The news itself may be outdated.
 SetEpochs(c, epochs) ==
     /\ epochs # table[c].epochs
     /\ \A x \in Cluster : table[c].epochs[x] <= epochs[x] /\ epochs[x] <= Epoch(x)
-    /\ Publish(c, [table[c] EXCEPT !.epochs = epochs])
-    /\ drain' = IF Mutant = "drainOutlivesTheTarget" THEN drain ELSE [drain EXCEPT ![c] = NoDrain]
-    /\ UNCHANGED << busy, value, copied, pages, checked, issued, latest, lost, count >>
+    /\ SetClusters(c, epochs, table[c].stage)
 
-Answers(c) == {t \in tables : t.of # c /\ (SameEpochs(c, t) \/ Mutant = "readsBeforeTheEpochs")}
+Responses(c) == {t \in tables : t.of # c /\ (Agrees(c, t) \/ Mutant = "readsBeforeTheEpochs")}
+Complete(c, ts) == {t.of : t \in ts} = Cluster \ {c} \/ Mutant = "activatesWithoutACluster"
+Inactive == {c \in Cluster : ~table[c].active}
+
+\* The lowest time that a correct wall clock can show, in tokens.
+Clock == Highest({table[c].counter : c \in Cluster} \cup {old[c].counter : c \in Cluster})
+
+\* A cluster that has no routes yet starts redirecting its former clients to the others.
+OthersAreAhead(c) ==
+    c # Joiner \/ Mutant = "joinsWithoutRaising" \/ \A x \in Cluster : table[x].counter >= JoinerCounter
+
+RaiseCounter(c) ==
+    /\ Joiner \in Inactive
+    /\ table[c].counter < JoinerCounter
+    /\ table' = [table EXCEPT ![c].counter = JoinerCounter]
+    /\ UNCHANGED << busy, waiting, value, drain, copied, old, tables, pages, checked, issued, latest, lost, count >>
 
 \* It takes a table of every other cluster, each read after that cluster had learned the same epochs.
-Confirm(c, ts) ==
-    /\ {t.of : t \in ts} = Cluster \ {c} \/ Mutant = "syncWithoutACluster"
-    /\ Merge(c, ts)
-    /\ latest' = [p \in Path |-> IF p \in Gained(c, ts) THEN Saved ELSE latest[p]]
-    /\ UNCHANGED << busy, value, drain, copied, pages, checked, issued, count >>
+\* The operator's assertion covers all inactive clusters.
+Activate(c, ts) ==
+    /\ Complete(c, ts)
+    /\ OthersAreAhead(c)
+    /\ \A x \in Inactive : \/ old[x].paths = {}
+                           \/ Mutant = "activatesBesideThePredecessor"
+                           \/ (Mutant = "assertionCoversOneCluster" /\ x # c)
+    /\ Merge(c, ts, IF Mutant = "activatesWithoutTheClock" THEN 0 ELSE Clock)
+    /\ Resume(Gained(c, ts), [p \in Path |-> Saved])
+    /\ UNCHANGED << busy, waiting, value, drain, copied, old, pages, checked, issued, count >>
 
-Unconfirmed == {c \in Cluster : ~table[c].confirmed}
+\* Without an assertion, only an empty cluster that owns nothing can become active.
+Join(c, ts) ==
+    /\ "join" \in Features
+    /\ table[c].routes = NoRoutes
+    /\ Complete(c, ts)
+    /\ \A t \in ts : t.active
+    /\ OthersAreAhead(c)
+    /\ \A p \in Path : Merged(c, ts)[p].owner # c \/ Mutant = "joinsAsAReplacement"
+    /\ Merge(c, ts, 0)
+    /\ UNCHANGED << busy, waiting, value, drain, copied, old, pages, checked, issued, latest, lost, count >>
+
+----------------------------------------------------------------------------
+(* Removing a cluster *)
+
+MarkLeaving(c) ==
+    /\ "removal" \in Features
+    /\ table[c].stage = "member"
+    /\ SetClusters(c, table[c].epochs, "leaving")
+
+\* The leaver records its removal first. The operator checks the other tables, and the engine its own.
+Remove(c) ==
+    /\ table[c].stage = "leaving"
+    /\ IF c = Leaver
+       THEN /\ \A x \in Cluster \ {c} : \E t \in Responses(c) : t.of = x /\ \A p \in Path : t.routes[p].owner # c
+            /\ \A p \in Path : table[c].routes[p].owner # c
+            /\ \A p \in Path : table[c].routes[p].source # c \/ Mutant = "removesTheSource"
+       ELSE Removed(Leaver) \/ Mutant = "othersRemoveFirst"
+    /\ SetClusters(c, table[c].epochs, "removed")
+
+\* A removed cluster gets no more revocations, so a revoked operator can send it any table.
+Forged(c) ==
+    IF c = Leaver /\ \E x \in Cluster : table[x].stage = "removed"
+    THEN {[table[c] EXCEPT !.routes = [p \in Path |-> Route(c, NextNumber(c))]]}
+    ELSE {}
 
 Next ==
     \/ \E c \in Cluster : \E p \in Path : Grant(c, p)
+    \/ \E c \in Cluster : \E p \in Path : Enqueue(c, p)
+    \/ \E c \in Cluster : \E p \in Path : RedirectWaiters(c, p)
     \/ \E c \in Cluster : \E p \in Path : Write(c, p)
     \/ \E c \in Cluster : \E p \in Path : BecomeIdle(c, p)
     \/ \E c \in Cluster : \E r \in Range : \E to \in Cluster : Drain(c, r, to)
+    \/ \E c \in Cluster : Freeze(c)
     \/ \E c \in Cluster : Lapse(c)
     \/ \E c \in Cluster : ReadValues(c)
     \/ \E m \in pages : CopyValues(m)
     \/ \E c \in Cluster : CompareValues(c)
-    \/ \E d \in checked : TransferRange(d)
-    \/ \E c \in Cluster : \E t \in tables : SetRoutes(c, t)
+    \/ \E k \in checked : TransferRange(k)
+    \/ \E c \in Cluster : \E t \in tables \cup Forged(c) : SetRoutes(c, t)
+    \/ \E c \in Cluster : \E p \in Path : Recopy(c, p)
+    \/ \E c \in Cluster : \E p \in Path : AcceptRange(c, p)
     \/ \E c \in Cluster : \E backup \in Backups(c) : Restore(c, backup)
+    \/ \E c \in Cluster : \E p \in Path : PredecessorGrants(c, p)
+    \/ \E c \in Cluster : PredecessorStops(c)
     \/ \E c \in Cluster : \E epochs \in [Cluster -> 0..count.restores] : SetEpochs(c, epochs)
-    \/ \E c \in Unconfirmed : \E ts \in SUBSET Answers(c) : Confirm(c, ts)
+    \/ \E c \in Cluster : RaiseCounter(c)
+    \/ \E c \in Inactive : \E ts \in SUBSET Responses(c) : Activate(c, ts)
+    \/ \E c \in Inactive : \E ts \in SUBSET Responses(c) : Join(c, ts)
+    \/ \E c \in Cluster : MarkLeaving(c)
+    \/ \E c \in Cluster : Remove(c)
 
 Spec == Init /\ [][Next]_vars
 
@@ -282,7 +464,9 @@ Spec == Init /\ [][Next]_vars
 
 Owners(p) == {c \in Cluster : Serves(c, p)}
 
-OneOwner == \A p \in Path : Cardinality(Owners(p)) <= 1
+Predecessors(p) == {c \in Cluster : p \in old[c].paths}
+
+OneOwner == \A p \in Path : Cardinality(Owners(p)) + Cardinality(Predecessors(p)) <= 1
 
 HeldLocksStay == \A c \in Cluster : \A p \in busy[c] : Serves(c, p)
 
@@ -292,7 +476,9 @@ OwnerHasTheNewestRoute ==
         t.routes[p] = table[c].routes[p] \/ t.routes[p].number < table[c].routes[p].number
 
 TokensStrictlyIncrease ==
-    \A p \in Path : \A c \in Owners(p) : \A x \in Cluster : issued[x][p] < NextNumber(c)
+    \A p \in Path : \A c \in Owners(p) : \A x \in Cluster :
+        /\ issued[x][p] < NextNumber(c)
+        /\ (x = Joiner /\ table[x].active) => JoinerCounter < NextNumber(c)
 
 \* The lowest floor that an exclusive grant may get. A new record inherits from the one above it, which
 \* may be older than the move, so the counter does not raise it.
@@ -302,7 +488,13 @@ Floor(c, p) ==
 FloorsCoverTheIncompatible ==
     \A p \in Path : \A c \in Owners(p) : \A x \in Cluster : issued[x][p] <= Floor(c, p)
 
-\* A restored cluster has the values of its backup, also for a range that was on its way to it.
+\* A path keeps its value unless its Keeper is restored.
 ValuesSurvive == \A p \in Path : \A c \in Owners(p) : value[c][p] = latest[p]
+
+\* Only a restore makes a second copy necessary. Rate limiters rely on this: the digest omits them.
+CopiesArriveIntact == count.restores = 0 => \A c \in Cluster : \A p \in Path : Awaits(c, p) => Intact(c, c, p)
+
+RemovedClusterIsUnused ==
+    Removed(Leaver) => \A p \in Path : Leaver \notin {NewestRoute(p).owner, NewestRoute(p).source}
 
 =============================================================================
