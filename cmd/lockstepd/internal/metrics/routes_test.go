@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/api/routes"
+	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
 	"lockstep/client/clienttest"
 	"lockstep/nodes/nodestest"
@@ -28,6 +29,14 @@ func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
 		opts := federation.MoveOptions{Progress: func(s federation.Step) {
 			require.Equal(t, s.Phase == federation.PhaseGiven, alerting(s.To), "%+v", s)
 			require.False(t, alerting(s.From), "an outdated table of a third cluster does no harm")
+			if s.Phase == federation.PhaseGiven {
+				source, _ := f.Clusters[s.From].Connect(t)
+				target, _ := f.Clusters[s.To].Connect(t)
+				table, _, err := admin.New(source).Routes(t.Context())
+				require.NoError(t, err)
+				require.NoError(t, admin.New(target).SetRoutes(t.Context(), table))
+				require.True(t, alerting(s.To), "the target knows the route, but has not accepted it")
+			}
 		}}
 		for _, to := range []string{"c", "b", "a"} {
 			require.NoError(t, f.Operator.Move(t.Context(), routes.Range{Prefix: "/orders"}, to, opts))
