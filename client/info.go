@@ -246,6 +246,8 @@ const (
 	EndForbidden EndReason = 12
 	// EndAbandoned means that a lease had to wait, and its caller stopped asking.
 	EndAbandoned EndReason = 13
+	// EndMoved means that a wait ended because its lock has moved to another cluster.
+	EndMoved EndReason = 14
 )
 
 // String returns the reason in words.

@@ -35,6 +35,8 @@ type turn struct {
 	order  *sendOrder
 	number uint64
 	paths  []string
+	// nested is set if the call's owner may hold other locks.
+	nested bool
 	// wake is signaled when the turn reaches the front of a line. It is nil until the call has to wait.
 	wake chan struct{}
 }
@@ -153,6 +155,9 @@ func (t *turn) awaitFront(ctx context.Context, c *Cluster, l line, wait time.Dur
 	began := c.mono().Now()
 	responses, progressAt := l.responses, began
 	for blocked := true; blocked; l, blocked = t.blockedBy() {
+		if l.moving != nil && t.nested {
+			return nil // the move that has paused the calls ahead may be waiting for this one
+		}
 		if err := cmp.Or(l.moving, c.rejectInOutage(ctx, path, wait)); err != nil {
 			return err
 		}

@@ -85,6 +85,7 @@ func beginCall(c *Cluster, order *sendOrder, o *lockOptions, paths ...string) (*
 		paths = nil // reentry does not queue
 	}
 	call.turn = order.join(paths)
+	call.turn.nested = len(o.within) > 0 || o.owner != 0
 	return call, nil
 }
 

@@ -151,6 +151,35 @@ func TestRouting_MovingCountsAsWaiting(t *testing.T) {
 	})
 }
 
+func TestRouting_WaitersFollowWithTheirRemainingWait(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, ctx := f.open("a"), t.Context()
+		holder, err := c.Acquire(ctx, "/orders/1")
+		require.NoError(t, err)
+		s := session(t, f.open("b"))
+		explicit := inBackground(ctx, func(ctx context.Context) error { return s.Do(ctx, "/orders/1", nothing) })
+		results, wait := make(chan error, 4), client.WithWait(time.Minute)
+		for range 2 {
+			go func() { results <- errOf(c.Acquire(ctx, "/orders/1", wait)) }()
+			go func() {
+				results <- errOf(c.AcquireLease(ctx, client.LeaseRequest{Path: "/orders/1", TTL: time.Hour}, wait))
+			}()
+		}
+		elapsed := f.took(func() {
+			f.sleep(30 * time.Second)
+			f.drain(time.Minute)
+			require.NoError(t, holder.Release(ctx))
+			f.Move(t, "/orders", "c")
+			require.ErrorIs(t, <-explicit, client.ReasonMoved)
+			require.NoError(t, <-results)
+			for range 3 {
+				require.ErrorIs(t, <-results, client.ErrTimeout)
+			}
+		})
+		require.InDelta(t, 60, elapsed.Seconds(), 1)
+	})
+}
+
 func TestRouting_LeaseFailsIfMoving(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		c := f.open("a")

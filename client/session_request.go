@@ -228,6 +228,8 @@ func (r *request) waitEndedLocked(reason EndReason) {
 		e.Detail = woundedDetail
 	case lockstepv1.EndReason_END_REASON_FORBIDDEN:
 		e = forbidden(r.op, r.path)
+	case lockstepv1.EndReason_END_REASON_MOVED:
+		e.Err, e.Reason = ErrUnavailable, ReasonMoving // the response to the retry names the new owner
 	default:
 		e.Err, e.Detail = ErrLost, "the wait ended: "+reason.String()
 	}

@@ -107,6 +107,7 @@ var endReasonNames = []string{
 	EndWounded:        "wounded",
 	EndForbidden:      "forbidden",
 	EndAbandoned:      "abandoned",
+	EndMoved:          "moved",
 }
 
 // grantInfo translates *lockstepv1.Grant to GrantInfo.

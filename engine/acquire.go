@@ -160,10 +160,12 @@ func (e *Engine) keyOf(w *waiter, wait Waiting) queue.Key {
 	return e.keyFor(w, w.arrival(e.index, e.time, e.lastWaiter+1))
 }
 
-// keyFor computes a key by the current rules.
+// keyFor computes a key by the current rules and drain.
 func (e *Engine) keyFor(w *waiter, a queue.Arrival) queue.Key {
 	r, policy := e.orderOf(w)
-	return policy.Key(a, r.Step, r.Seed)
+	key := policy.Key(a, r.Step, r.Seed)
+	key.Nested = e.nestedInDrain(w.session, w.owner) && e.meetsDrain(w)
+	return key
 }
 
 // orderOf returns the rules and the policy that determine a request's place in the queues.

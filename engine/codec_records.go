@@ -39,7 +39,7 @@ func (st *state) recordCounts() recordCounts {
 
 // header encodes the state that has no records of its own, and the counts of the records that follow.
 func (x codec) header(st *state, n *recordCounts) codec {
-	x = x.uint32((*uint32)(&st.clusterVersion)).position(&st.rulesSet)
+	x = x.uint32((*uint32)(&st.clusterVersion)).position(&st.reordered)
 	x = x.uint(&st.epoch).uint(&st.index).uint(&st.term).logTime(&st.time)
 	for _, limit := range st.limits.all() {
 		x = x.uint32(limit)
@@ -78,7 +78,7 @@ func (x codec) allRules(st *state) codec {
 			return x.must(false)
 		}
 		st.rules.Insert(0, next.path, next)
-		x = x.must(next.since.Compare(st.rulesSet) <= 0)
+		x = x.must(next.since.Compare(st.reordered) <= 0)
 	}
 	return x
 }
@@ -349,6 +349,7 @@ func (x codec) waiterRecord(w *waiter) codec {
 	x = x.waiter(&w.id).int(&w.key.Rank).session(&w.session).owner(&w.owner).uint(&w.sequence)
 	x = x.position(&w.since).logTime(&w.sinceTime).logTime(&w.deadline).span(&w.hold, MaxHold).span(&w.delay, MaxDelay)
 	x = x.uint32(&w.priority).uint(&w.age).token(&w.convert).requested(&w.requested).flagAndSource(&w.persistent, &w.source)
+	x = x.bool(&w.parked).bool(&w.key.Nested)
 	if x.writes() {
 		return x
 	}

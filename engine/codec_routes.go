@@ -66,6 +66,7 @@ func (x codec) federation(st *state) codec {
 		return x
 	}
 	x = x.table(f.table).pathRange(&f.drain.Range).string(&f.drain.To).token(&f.drain.Number).logTime(&f.drain.Until)
+	x = x.bool(&f.drain.Writable)
 	x = elements(x.uint(&f.recopies), &f.copies, minCopyMarkBytes)
 	for i := range f.copies {
 		x = x.pathRange(&f.copies[i].Range).token(&f.copies[i].number)

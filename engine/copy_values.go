@@ -164,7 +164,7 @@ func unreached(marks []copyMark, all routes.Routes) []copyMark {
 
 // RangeSummary says what a cluster has in a range, whether or not it serves that range.
 type RangeSummary struct {
-	// Busy counts the locks with a grant, a waiter or a lock delay. Locks has the first of them, with their first holders.
+	// Busy counts the locks with a grant or a lock delay. Locks has the first of them, with their first holders.
 	Busy  uint64
 	Locks []LockInfo
 	// Digest is the fingerprint of the Values, which have ValueBytes of data.
@@ -217,7 +217,7 @@ func (v *View) Summarize(r routes.Range) RangeSummary {
 	s := RangeSummary{FreeLocks: uint64(int(v.limits.Locks) - v.locks.Len()), FreeValueBytes: uint64(v.limits.ValueBytes) - v.valueBytes}
 	var encoded []byte
 	for l := range v.inRange(r, "") {
-		if l.requests() > 0 {
+		if l.holders.len() > 0 || l.line != nil && l.line.lockDelays.Len() > 0 {
 			s.addBusy(l)
 		}
 		if l.value != nil {

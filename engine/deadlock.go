@@ -56,6 +56,7 @@ const inlineSearches = 8
 // If the search has not decided and got fewer search steps than it may take, breakDeadlock returns sure = false. The request must
 // then be examined again in a later entry.
 func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) {
+	w, _ = e.waiting.Get(w.id) // settle may have parked it
 	budget := e.budgets.searchSteps
 	switch how {
 	case searchInline:

@@ -12,8 +12,9 @@ import (
 // MaxDrain bounds how long a drain lasts unless its mover repeats it.
 const MaxDrain = time.Minute
 
-// Drain begins, prolongs or ends the drain of a range. Meanwhile, new requests and writes without a token are rejected with
-// ReasonMoving. Holders go on, and queues are served. So a range that is idle under a drain stays idle, and keeps its values.
+// Drain begins, prolongs or ends the drain of a range. Meanwhile, only requests nested in a grant
+// in the range are granted there, so an idle range stays idle. Other waiters stay queued, and other
+// new requests are rejected with ReasonMoving.
 //
 // A cluster has one drain at a time. Movers with the same range and target share it.
 //
@@ -26,6 +27,9 @@ type Drain struct {
 	Number Token
 	// For is how long the drain lasts from now, in log time. 0 ends it.
 	For time.Duration
+	// Writable allows writes that need no grant, because holders may depend on them to finish. The
+	// first Drain without it rejects them for the rest of the drain, so that the range can be copied.
+	Writable bool
 }
 
 // Drained answers Drain.
@@ -55,6 +59,8 @@ type Draining struct {
 	To     string
 	Number Token
 	Until  LogTime
+	// Writable is set while every Drain has set it.
+	Writable bool
 }
 
 const drainIsOver = "the drain has ended, because the mover was too slow, another one has ended it, " +
@@ -91,7 +97,7 @@ func (e *Engine) drain(_ *session, c *Drain) Result {
 	}
 	if d.Number == 0 {
 		e.lastToken++
-		d = Draining{Range: c.Range, To: c.To, Number: e.lastToken}
+		d = Draining{Range: c.Range, To: c.To, Number: e.lastToken, Writable: true}
 	}
 	if d.Range != c.Range || d.To != c.To {
 		rejection := e.rejectRoutes("another mover is moving %v to %s: try again when it has finished", d.Range, d.To)
@@ -99,6 +105,7 @@ func (e *Engine) drain(_ *session, c *Drain) Result {
 		return rejection
 	}
 	d.Until = logtime.Add(e.time, c.For)
+	d.Writable = d.Writable && c.Writable
 	e.putDrain(d)
 	e.lapseDrain()
 	return &Drained{Number: d.Number, Position: e.position()}
@@ -126,8 +133,12 @@ func (e *Engine) checkDrain(r routes.Range, to string) Result {
 
 func (e *Engine) putDrain(d Draining) {
 	next := *e.federation
+	changed := next.drain.Number != d.Number
 	next.drain = d
 	e.federation = &next
+	if changed {
+		e.reroute()
+	}
 }
 
 // lapseDrain ends a drain whose time has passed.
@@ -138,7 +149,7 @@ func (e *Engine) lapseDrain() {
 }
 
 // RejectGive returns why a TransferRange must not be proposed, or nil. Any view will do, because an idle range does not change under
-// its drain, and the engine rejects the command after that. It takes time in proportion to the locks of the namespace.
+// a frozen drain, and the engine rejects the command after that. It takes time in proportion to the locks of the namespace.
 func (v *View) RejectGive(c *TransferRange) *Rejected {
 	d := v.Draining()
 	switch {
@@ -146,6 +157,8 @@ func (v *View) RejectGive(c *TransferRange) *Rejected {
 		return &Rejected{Reason: ReasonRoutes, Detail: "the drain has not begun"}
 	case c.Number != d.Number:
 		return nil // the engine knows whether an earlier copy has succeeded
+	case d.Writable:
+		return &Rejected{Reason: ReasonRoutes, Detail: "the range is still writable: freeze it before copying it"}
 	}
 	switch summary := v.Summarize(d.Range); {
 	case summary.Busy > 0:

@@ -25,7 +25,7 @@ func (w *world) routesOne(t *rapid.T) Command {
 	case len(table.Clusters) == 1:
 		return &SetClusters{Request: header, Federation: "f", Clusters: routes.Clusters{{Name: "there"}}}
 	case kind < 4:
-		return &Drain{Request: header, Range: r, To: "there", For: MaxDrain}
+		return &Drain{Request: header, Range: r, To: "there", For: MaxDrain, Writable: kind < 2}
 	case kind < 6:
 		return &TransferRange{Request: header, Number: w.known.Draining().Number}
 	case kind < 7:
@@ -54,8 +54,10 @@ func TestProp_IdleRangeDoesNotChangeUnderItsDrain(t *testing.T) {
 			}
 			after := w.known.View().Summarize(d.Range)
 			require.Zero(t, after.Busy)
-			require.Equal(t, before.Summarize(d.Range).Digest, after.Digest)
-			compared++
+			if !d.Writable {
+				require.Equal(t, before.Summarize(d.Range).Digest, after.Digest)
+				compared++
+			}
 		}
 		restored, err := Restore(bytes.NewReader(snapshot(t, w.known)), Config{})
 		require.NoError(t, err)

@@ -21,6 +21,8 @@ type Explained struct {
 	More bool
 	// Hidden is set if there are further blockers that the reader may not see; see FilteredView.
 	Hidden bool
+	// Moving is set if a move keeps the request from being granted in this cluster.
+	Moving bool
 }
 
 // Blocker is one reason why a request waits at the lock Path, where it is queued in Mode. Exactly
@@ -63,7 +65,7 @@ func (e *Engine) explainAll(path string, limit int) (all []Explained) {
 }
 
 func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
-	x := Explained{Waiter: queued.info(path, ahead)}
+	x := Explained{Waiter: queued.info(path, ahead), Moving: queued.parked || e.mustPark(queued)}
 	tell := func(o Blocker) bool {
 		x.More = len(x.By) == MaxObstacles
 		if !x.More {

@@ -94,10 +94,13 @@ func (st *state) rejectForeign(path string) *Rejected {
 	return routeRejection(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
 }
 
-// use is a path that a command needs. isNew is set if the command could make the path busy or change its value while it is idle.
+// use is a path that a command needs.
 type use struct {
-	path  string
+	path string
+	// isNew is set if the command could make an idle range busy, or change its extent.
 	isNew bool
+	// writes is set if the command could change the data of an idle range.
+	writes bool
 }
 
 // usesOf returns the paths of a command that must be routed here. Commands that only act on existing grants have none, because a held
@@ -105,14 +108,15 @@ type use struct {
 func (e *Engine) usesOf(s *session, c Command) (uses []use) {
 	switch c := c.(type) {
 	case *Acquire:
+		nested := s != nil && (s.holdsAny(c.Owner, c.Path) && len(c.And) == 0 || e.nestedInDrain(s.id, c.Owner))
 		for _, want := range c.appendRequested(nil) {
-			uses = append(uses, use{want.Path, s == nil || !s.holdsAny(c.Owner, want.Path)})
+			uses = append(uses, use{path: want.Path, isNew: !nested})
 		}
 	case *SetValue:
-		uses = append(uses, use{c.Path, c.Token == 0})
+		uses = append(uses, use{path: c.Path, writes: c.Token == 0})
 	case *ChangeKeys:
 		for _, k := range c.Keys {
-			uses = append(uses, use{k.Path, k.Action == KeyPut && k.Token == 0})
+			uses = append(uses, use{path: k.Path, isNew: k.Action == KeyPut && k.Token == 0})
 		}
 	case *Revoke:
 		// A restored cluster may have grants in the ranges of others, which only a Revoke ends.
@@ -158,7 +162,7 @@ func (e *Engine) rejectUses(uses []use) *Rejected {
 		}
 	}
 	for _, u := range uses {
-		if u.isNew && drain.Number != 0 && table.Routes.Contains(drain.Range, u.path) {
+		if (u.isNew || u.writes && !drain.Writable) && e.isDraining(u.path) {
 			return routeRejection(ReasonMoving, Cause{}, movingHint)
 		}
 	}

@@ -16,6 +16,9 @@ func (e *Engine) give(s *session, w *waiter) Token {
 	} else {
 		e.giveSeveral(s, w)
 	}
+	if w.key.Nested {
+		e.reordered = e.position()
+	}
 	s.forgetAge(w.owner)
 	first := e.lastToken + 1 - Token(len(w.requested))
 	if w.id != 0 {

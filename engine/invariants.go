@@ -22,6 +22,7 @@ var invariants = []invariant{
 	{name: "ConversionsOfHolders", lock: conversionsOfHolders},
 	{name: "NoOvertaking", lock: noOvertaking},
 	{name: "NoWaiterForgotten", waiter: noWaiterForgotten},
+	{name: "WaitersFollowRoutes", waiter: waitersFollowRoutes},
 	{name: "WaitersInTheirQueues", waiter: waitersInTheirQueues},
 	{name: "PendingChecksHaveWaiters", whole: pendingChecksHaveWaiters},
 	{name: "NoIdleRecords", lock: noIdleRecords},

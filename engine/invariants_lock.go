@@ -143,7 +143,8 @@ func ownersHoldOnce(_ *Engine, l *lock) error {
 // noOvertaking: under FIFO, no holder's request came after an incompatible one that still waits.
 // There are three exceptions: conversions, owners that had already announced the same intent, and
 // owners that held a lock above for which the other request waits. Such an owner may have released
-// the lock above since, so only locks with none above are checked.
+// the lock above since, so only locks with none above are checked. Waiters from before
+// state.reordered may have been overtaken legitimately.
 func noOvertaking(e *Engine, l *lock) error {
 	r := e.rulesOf(l.path)
 	if l.line == nil || r.Policy != FIFO || r.Hierarchy && lockpath.Depth(l.path) > 1 {
@@ -154,7 +155,7 @@ func noOvertaking(e *Engine, l *lock) error {
 			continue
 		}
 		for _, w := range l.line.waiters.All() {
-			if _, policy := e.orderOf(w); w.convert != 0 || policy != FIFO || w.since.Compare(e.rulesSet) < 0 {
+			if _, policy := e.orderOf(w); w.convert != 0 || policy != FIFO || w.since.Compare(e.reordered) < 0 {
 				continue
 			}
 			before := w.since.Compare(g.since()) < 0

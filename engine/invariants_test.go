@@ -131,6 +131,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			held(e, "/b").mode = IntentShared
 		}},
 		{"WaitersInTheirQueues", "at another place", func(e *Engine) { firstWaiter(get(e, "/c")).places[0].mode = IntentShared }},
+		{"WaitersFollowRoutes", "parked without a drain", func(e *Engine) { e.park(firstWaiter(get(e, "/c"))) }},
 		{"WaitersInTheirQueues", "in front without a conversion", func(e *Engine) { firstWaiter(get(e, "/c")).key.Front = true }},
 		{"WaitersInTheirQueues", "not in the queue", func(e *Engine) {
 			l := get(e, "/c")

@@ -5,7 +5,7 @@ import "slices"
 // noWaiterForgotten: no request waits that could be granted.
 func noWaiterForgotten(e *Engine, w *waiter) error {
 	s, found := e.sessions.Get(w.session)
-	if found && s.state != SessionExpired && e.fit(s, w) && e.blocked(s, w) < 0 && e.ready.Len() == 0 {
+	if found && !w.parked && e.fit(s, w) && e.blocked(s, w) < 0 && e.ready.Len() == 0 {
 		return violated("it could be granted")
 	}
 	return nil
@@ -51,7 +51,7 @@ func waitersInTheirQueues(e *Engine, w *waiter) error {
 	if at, found := l.line.stuck.line(w.class).tree.Get(w.key); !found || at != w {
 		return violated("it is not found where it is stuck, %v", w.stuck)
 	}
-	if s.state != SessionExpired && e.fit(s, w) && e.admits(l, s, w, w.stuck.mode) && e.ready.Len() == 0 {
+	if !w.parked && e.fit(s, w) && e.admits(l, s, w, w.stuck.mode) && e.ready.Len() == 0 {
 		return violated("nothing keeps it waiting at %v", w.stuck)
 	}
 	return nil

@@ -214,7 +214,8 @@ func (e *Engine) endEmptyLeases() {
 	e.shrunk = e.shrunk[:0]
 }
 
-// endLease replaces the touched record of an empty lease by a receipt. A key leaves none.
+// endLease replaces the touched record of an empty lease by a receipt. A key leaves none. Neither
+// does a wait for a lock that has moved, so that its retry is redirected like a new request.
 func (e *Engine) endLease(s *session, r receipt) {
 	e.setClaim(s, 0)
 	e.sessions.Delete(e.generation, s.id)
@@ -222,10 +223,10 @@ func (e *Engine) endLease(s *session, r receipt) {
 	e.leases--
 	s.user.Leases--
 	e.charge(s.user, 0, -memoryOfLease-len(s.lease.data)-int(s.memory))
-	if s.isKey() {
+	delete(e.leaseBySecret, s.secretHash)
+	if s.isKey() || s.lost == EndMoved {
 		e.forgetUser(s.user)
 	} else {
-		delete(e.leaseBySecret, s.secretHash)
 		e.keepReceipt(e.time, s.secretHash, s.user, r)
 	}
 	if len(e.freeLeases) < maxRecycled {

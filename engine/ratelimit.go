@@ -141,7 +141,7 @@ func (e *Engine) takePermits(c *TakePermits) Result {
 	u := e.caller(c.Principal)
 	uses := make([]use, 0, MaxLimitsAtOnce)
 	for i := range c.Limits {
-		uses = append(uses, use{path: c.Limits[i].Path, isNew: !c.Withdraw})
+		uses = append(uses, use{path: c.Limits[i].Path, writes: !c.Withdraw})
 	}
 	if rejection := e.admitCaller(u, authz.Acquire, uses...); rejection != nil {
 		return rejection
@@ -244,7 +244,7 @@ func (e *Engine) resetLimiter(c *ResetLimiter) Result {
 		return &Done{Position: e.position()}
 	}
 	u := e.caller(c.Principal)
-	if rejection := e.admitCaller(u, authz.Acquire, use{path: c.Path, isNew: true}); rejection != nil {
+	if rejection := e.admitCaller(u, authz.Acquire, use{path: c.Path, writes: true}); rejection != nil {
 		return rejection
 	}
 	if rejection := e.checkRateCapacity(u, nil); rejection != nil {

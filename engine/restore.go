@@ -289,7 +289,7 @@ func (e *Engine) restoreStuck() {
 		s, _ := e.sessions.Get(w.session)
 		at := e.blocked(s, w)
 		e.stick(w, max(0, at))
-		if at < 0 && e.fit(s, w) { // the last entry had no moves left for it
+		if at < 0 && !w.parked && e.fit(s, w) { // the last entry had no moves left for it
 			e.getReady(w)
 		}
 	}

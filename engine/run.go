@@ -211,7 +211,7 @@ func (e *Engine) finishRun(c *FinishRun) Result {
 	r, found := e.records.Get(runKey(c.Path, c.ID))
 	// Without its grant, the run does not keep the range busy, and may have been copied already.
 	late := found && r.run.State == RunUnfinished
-	if rejection := e.admitCaller(e.caller(c.Principal), authz.Acquire, use{path: c.Path, isNew: late}); rejection != nil {
+	if rejection := e.admitCaller(e.caller(c.Principal), authz.Acquire, use{path: c.Path, writes: late}); rejection != nil {
 		return rejection
 	}
 	switch {
@@ -250,7 +250,7 @@ func (e *Engine) interruptRun(token Token) {
 }
 
 func (e *Engine) deleteRun(c *DeleteRun) Result {
-	if rejection := e.admitCaller(e.caller(c.Principal), authz.Force, use{path: c.Path, isNew: true}); rejection != nil {
+	if rejection := e.admitCaller(e.caller(c.Principal), authz.Force, use{path: c.Path, writes: true}); rejection != nil {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)

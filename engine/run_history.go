@@ -127,7 +127,7 @@ func (e *Engine) clearFloor(upTo RecordKey) {
 // expireRun forgets a run whose retention has ended. A move compares the records of two clusters,
 // so they must not change in a range that is draining or not served.
 func (e *Engine) expireRun(r *keyedRecord) {
-	if e.federation != nil && e.rejectUses([]use{{path: r.key.Path, isNew: true}}) != nil {
+	if e.federation != nil && e.rejectUses([]use{{path: r.key.Path, writes: true}}) != nil {
 		e.setExpiry(e.touchRecord(r), expiryAfter(e.time, expiryDeferral))
 		return
 	}

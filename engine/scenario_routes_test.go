@@ -32,8 +32,10 @@ func (s *scenario) routes(w words) Command {
 	case "spread":
 		return &Spread{Request: s.header(w), Path: w.name(2)}
 	case "drain":
-		length := w.duration("for", time.Minute)
-		return &Drain{Request: s.header(w), Range: rangeOf(w.name(2)), To: w.text("to", "there"), Number: number, For: length}
+		return &Drain{
+			Request: s.header(w), Range: rangeOf(w.name(2)), To: w.text("to", "there"), Number: number,
+			For: w.duration("for", time.Minute), Writable: w.has("writable"),
+		}
 	case "give":
 		return &TransferRange{Request: s.header(w), Number: number}
 	case "accept":

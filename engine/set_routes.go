@@ -268,5 +268,7 @@ func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
 		ev.Session, ev.Client = s.id, s.client
 		ev.Name = s.client.Principal
 	}
-	return &Done{Position: e.emit(ev)}
+	e.emit(ev)
+	e.reroute()
+	return &Done{Position: e.position()}
 }

@@ -43,7 +43,7 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 		}
 	}
 	at := e.emit(Event{Kind: EventRulesSet, Path: c.Path, Client: s.client})
-	e.rulesSet = at
+	e.reordered = at
 	if c.Hierarchy == Unset {
 		e.dropRules(own)
 	} else {
@@ -181,6 +181,8 @@ func (e *Engine) requeueDue() LogTime {
 // requeue gives waiting requests the places that the current rules assign, in log order, as far as the given moves and
 // the entry's budget allow. When it has processed all of them, it schedules a search for
 // deadlocks among all, because the new order may have created some.
+//
+// It also ends the waits for locks that have moved, and unparks waiters after a drain.
 func (e *Engine) requeue(moves int) {
 	if e.requeued.next == 0 {
 		return
@@ -200,9 +202,15 @@ func (e *Engine) requeue(moves int) {
 		}
 		e.requeued.next++
 		e.spend(1)
+		if e.hasMoved(w) {
+			e.spend(movesPerEnd * e.movesOf(w))
+			e.loseWait(w, EndMoved)
+			continue
+		}
 		next := *w
 		next.key = e.keyAgain(w)
-		if next.key == w.key {
+		next.parked = w.parked && e.mustPark(w)
+		if next.key == w.key && next.parked == w.parked {
 			continue
 		}
 		e.move(w)
@@ -212,14 +220,19 @@ func (e *Engine) requeue(moves int) {
 		testprobe.Reached(testprobe.EngineQueuedAnew)
 	}
 	for _, w := range moved {
-		s, _ := e.sessions.Get(w.session)
-		e.stick(w, max(0, e.blocked(s, w)))
-		for _, p := range w.places {
-			l, _ := e.findLock(p.path)
-			e.touch(l)
-		}
+		e.reexamine(w)
 	}
 	e.settle()
+}
+
+// reexamine completes queueAgain, and makes the next settle examine the request's queues.
+func (e *Engine) reexamine(w *waiter) {
+	s, _ := e.sessions.Get(w.session)
+	e.stick(w, max(0, e.blocked(s, w)))
+	for _, p := range w.places {
+		l, _ := e.findLock(p.path)
+		e.touch(l)
+	}
 }
 
 // keyAgain returns the key of a queued request under the current rules.

@@ -26,6 +26,8 @@ func (e *Engine) touch(l *lock) {
 // An entry moves as many requests as its budget allows; see MovesPerEntry. The next entries
 // continue with the requests in ready. No other request overtakes these, because they stand ahead
 // in the queues.
+//
+// Parking replaces a waiter, so callers must look theirs up again afterward.
 func (e *Engine) settle() {
 	if len(e.dirty) == 0 && (e.ready.Len() == 0 || e.moves == 0) {
 		return
@@ -54,12 +56,17 @@ func (e *Engine) settle() {
 			continue
 		}
 		e.move(w)
-		if !e.mayWait(s, w) {
+		switch {
+		case !e.mayWait(s, w):
 			e.loseWait(w, EndForbidden) // the review has not reached it yet
-			continue
+		case e.hasMoved(w):
+			e.loseWait(w, EndMoved) // requeue has not reached it yet
+		case e.mustPark(w):
+			e.park(w)
+		default:
+			e.serve(w)
+			granted++
 		}
-		e.serve(w)
-		granted++
 	}
 	if granted > 1 {
 		testprobe.Reached(testprobe.EngineWokeSeveral)
@@ -110,6 +117,9 @@ func (e *Engine) nextOf(l *lock) (best *waiter) {
 	e.movers = e.movers[:0]
 	for i := range l.line.stuck.lines {
 		line, front := &l.line.stuck.lines[i], true
+		if line.parked {
+			continue
+		}
 		for k, w := range line.tree.From(line.unfit) {
 			if best != nil && k.Compare(best.key) > 0 {
 				break

@@ -32,7 +32,7 @@ type state struct {
 	deadlocks []Deadlock
 	// pendingChecks holds how far the waits of single owners have been examined for deadlocks.
 	pendingChecks cow.Tree[pendingCheck, round]
-	// After a change of rules, recheck covers the waiters that must still be examined for deadlocks, and requeued
+	// After a change of rules or routes, recheck covers the waiters that must still be examined for deadlocks, and requeued
 	// those that must still be requeued.
 	recheck, requeued round
 	lastRevocation    uint64
@@ -50,8 +50,8 @@ type state struct {
 	waiting  cow.Tree[WaiterID, *waiter]
 	// inner holds the waiting requests of sessions nested in other owners, by outer owner. It is not encoded.
 	inner cow.Tree[innerKey, *waiter]
-	// rulesSet is the position of the last change of rules.
-	rulesSet Position
+	// reordered is the position of the last change of rules, or of the last grant that a drain put first.
+	reordered Position
 	// rules holds the rules by namespace or lock.
 	rules cow.Tree[string, *rules]
 	// left holds the principals that made what outlives its session.

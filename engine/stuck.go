@@ -24,6 +24,8 @@ type class struct {
 	passes mode.Set
 	// again is set if the owner still holds the lock that it asks for. That grant must end first.
 	again bool
+	// parked requests form one class, which is never granted.
+	parked bool
 }
 
 // stuckLine holds requests with the same class, by key. Whatever blocks the first one blocks all
@@ -62,6 +64,9 @@ func (s *stuck) line(of class) *stuckLine {
 
 // classOf returns the class of a request at one of its places.
 func (e *Engine) classOf(w *waiter, l *lock, m Mode) class {
+	if w.parked {
+		return class{parked: true}
+	}
 	if w.inside == 0 {
 		return class{mode: m}
 	}

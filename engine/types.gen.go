@@ -328,7 +328,7 @@ func (x codec) body(v Command) codec {
 	case *Spread:
 		return x.string(&v.Path)
 	case *Drain:
-		return x.pathRange(&v.Range).string(&v.To).token(&v.Number).duration(&v.For)
+		return x.pathRange(&v.Range).string(&v.To).token(&v.Number).duration(&v.For).bool(&v.Writable)
 	case *TransferRange:
 		return x.token(&v.Number).uint(&v.Digest)
 	case *CopyValues:
@@ -639,6 +639,8 @@ const (
 	EndForbidden EndReason = 12
 	// EndAbandoned: A lease had to wait, and its caller stopped asking before it learned of a grant.
 	EndAbandoned EndReason = 13
+	// EndMoved: A wait ended because this cluster no longer serves one of its locks. A new request is redirected.
+	EndMoved EndReason = 14
 )
 
 var endReasonNames = []string{
@@ -655,6 +657,7 @@ var endReasonNames = []string{
 	EndWounded:        "wounded",
 	EndForbidden:      "forbidden",
 	EndAbandoned:      "abandoned",
+	EndMoved:          "moved",
 }
 
 // What ChangeKeys does to a key. Without an action, the key is only a condition.

@@ -26,7 +26,9 @@ type waiter struct {
 	delay     time.Duration
 	// persistent is set if the grants are to outlive the session.
 	persistent bool
-	priority   uint32
+	// parked is set if the request would have been granted but for a drain.
+	parked   bool
+	priority uint32
 	// source may be nil. A conversion has none.
 	source *Source
 	// age is the age of the owner; older owners have smaller numbers. See ageOf.

@@ -56,9 +56,9 @@ func (e *Engine) wound(w *waiter) (waits bool) {
 	for _, v := range victims {
 		switch l, _ := e.locks.Get(v.path); {
 		case v.ahead != nil:
-			if _, waits := e.waiting.Get(v.ahead.id); waits { // otherwise it was a conversion that ended with its grant
+			if ahead, waits := e.waiting.Get(v.ahead.id); waits { // otherwise it was a conversion that ended with its grant
 				testprobe.Reached(testprobe.EngineWoundedAWaiter)
-				e.loseWait(v.ahead, EndWounded)
+				e.loseWait(ahead, EndWounded)
 			}
 		case !v.permit || l.lacks(w.wanted(v.path)):
 			testprobe.Reached(testprobe.EngineWoundedAHolder)

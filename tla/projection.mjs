@@ -102,7 +102,7 @@ export const ends = {
 export const waitEnds = {
   'wait-timed-out': 'WaitTimesOut', cancelled: 'Cancel', abandoned: 'Cancel',
   'session-expired': 'FreeWaiter', 'session-ended': 'FreeWaiter',
-  revoked: 'LoseWait', deadlock: 'LoseWait', wounded: 'LoseWait', forbidden: 'LoseWait',
+  revoked: 'LoseWait', deadlock: 'LoseWait', wounded: 'LoseWait', forbidden: 'LoseWait', moved: 'LoseWait',
 };
 
 // unknownIn returns the reason why a request is not modelled, or null.

@@ -248,6 +248,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			To:           b.Drain.GetTo(),
 			Number:       b.Drain.GetNumber(),
 			For:          time.Duration(b.Drain.GetForNs()),
+			Writable:     b.Drain.GetWritable(),
 		}
 	case *lockstepv1.ClientFrame_CopyValues:
 		return history.Command{

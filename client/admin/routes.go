@@ -16,7 +16,7 @@ import (
 //lockstep:copy tableOf(*lockstepv1.RouteTable) *routes.Table
 //lockstep:copy wireTable(*routes.Table) *lockstepv1.RouteTable
 //lockstep:copy wireRange(*routes.Range) *lockstepv1.Range
-//lockstep:copy drainOf(*lockstepv1.Draining) Drain
+//lockstep:copy drainOf(*lockstepv1.Draining) Drain Writable=-
 //lockstep:copy rangeState(*lockstepv1.RangeState) RangeState Locks=-
 
 // Drain describes a range that takes no new requests, because it is about to move. Number is 0 if there is no such range.
@@ -24,6 +24,9 @@ type Drain struct {
 	Range  routes.Range `json:"range"`
 	To     string       `json:"to"`
 	Number uint64       `json:"number,string"`
+	// Writable makes [Client.Drain] leave the range's data writable. The first call without it
+	// freezes the data for the rest of the drain.
+	Writable bool `json:"-"`
 }
 
 // CopiedValue is a value, rate limiter or run record on its way between clusters. Its content is
@@ -57,7 +60,7 @@ type RangeState struct {
 	Served bool `json:"-"`
 	// Drain is the number of the cluster's drain, or 0.
 	Drain uint64 `json:"-"`
-	// Busy counts the locks with a grant, a waiter or a lock delay. Locks has the first 16, with their first 16 holders.
+	// Busy counts the locks with a grant or a lock delay. Locks has the first 16, with their first 16 holders.
 	Busy  uint64            `json:"busy"`
 	Locks []client.LockInfo `json:"locks,omitempty"`
 	// Digest is the fingerprint of the Values, which have ValueBytes of data.
@@ -188,7 +191,7 @@ func (a *Client) Spread(ctx context.Context, namespace string) error {
 func (a *Client) Drain(ctx context.Context, d Drain, length time.Duration) (uint64, error) {
 	const op = "drain"
 	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		m := &lockstepv1.Drain{Header: h, Range: wireRange(&d.Range), To: d.To, Number: d.Number, ForNs: int64(length)}
+		m := &lockstepv1.Drain{Header: h, Range: wireRange(&d.Range), To: d.To, Number: d.Number, ForNs: int64(length), Writable: d.Writable}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Drain{Drain: m}}
 	})
 	m, err := expect(op, f.GetDrained(), err)

@@ -35,6 +35,8 @@ type ExplainedWaiter struct {
 	More bool `json:"more,omitempty"`
 	// Hidden is set if there are blockers that the caller may not see.
 	Hidden bool `json:"hidden,omitempty"`
+	// Moving is set if the request is waiting for one of its locks to move to another cluster.
+	Moving bool `json:"moving,omitempty"`
 }
 
 // Blocker is something that blocks a request at one lock: either Holder, LockDelay or Ahead is

@@ -189,6 +189,7 @@ func explained(in *lockstepv1.ExplainedWaiter) (out ExplainedWaiter) {
 	}
 	out.More = in.GetMore()
 	out.Hidden = in.GetHidden()
+	out.Moving = in.GetMoving()
 	return out
 }
 

@@ -179,13 +179,39 @@ func TestMoveCountsAsWaiting(t *testing.T) {
 			write, read := c.Start("set /moving/d value=v"), c.Start("get /moving/a")
 			c.Start("lock /moving/e wait=1").Expect("error NotAcquired moving")
 			try.Expect("error Unavailable moving")
-			allow.Expect("error Unavailable moving")
+			if phase == federation.PhaseDraining { // the data is not frozen yet
+				allow.Expect("ok")
+			} else {
+				allow.Expect("error Unavailable moving")
+			}
 			finish()
 			unlimited.Held().Release()
 			limited.Held().Release()
 			write.Expect("ok")
 			read.Expect("ok")
 		}
+	})
+}
+
+func TestHoldersFinishAndWaitersFollowAMove(t *testing.T) {
+	runFederated(t, func(s *scenario, _ harness.Federation) {
+		c := s.open("timeout=60")
+		outer := c.Hold("lock /moving/a /moving/b")
+		waiter, lease := c.Start("lock /moving/a"), c.Start("lease /moving/b ttl=60 wait=120")
+		s.awaitWaiters("/moving/a", 1)
+		s.awaitWaiters("/moving/b", 1)
+		finish := s.stallMove("/moving", "b", federation.PhaseDraining)
+		unrelated := c.Start("lock /moving/c")
+		c.Start("lock /moving/d wait=1").Expect("error NotAcquired moving")
+		c.complete("lock /moving/c within=%s", outer)
+		c.complete("lock /moving/a/item within=%s", outer)
+		c.Do("set /moving/value value=v")
+		outer.Release()
+		finish()
+		waiter.Held().Release()
+		unrelated.Held().Release()
+		lease.Expect("ok")
+		require.Equal(s, "v", c.Do("get /moving/value"))
 	})
 }
 

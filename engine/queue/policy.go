@@ -7,11 +7,13 @@ import (
 )
 
 // Key is a request's place in every queue it stands in; smaller keys go first. It is computed when
-// the request is queued, and again only if the policy changes.
+// the request is queued, and again only if the policy changes or a drain begins or ends.
 type Key struct {
 	// Front puts conversions before all other requests.
 	Front bool
-	Rank  int64
+	// Nested puts a request that a drain is waiting for next, before those ordered only by rank.
+	Nested bool
+	Rank   int64
 	// Waiter makes keys unique and breaks ties in the order of the log.
 	Waiter uint64
 }
@@ -23,6 +25,12 @@ var Last = Key{Rank: math.MaxInt64, Waiter: math.MaxUint64}
 func (k Key) Compare(l Key) int {
 	if k.Front != l.Front {
 		if k.Front {
+			return -1
+		}
+		return 1
+	}
+	if k.Nested != l.Nested {
+		if k.Nested {
 			return -1
 		}
 		return 1

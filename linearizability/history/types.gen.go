@@ -57,6 +57,7 @@ type Command struct {
 	Range             Range                  `json:"range,omitzero"`
 	To                string                 `json:"to,omitzero"`
 	For               time.Duration          `json:"for_ns,omitzero"`
+	Writable          bool                   `json:"writable,omitzero"`
 	Values            List[CopiedValue]      `json:"values,omitzero"`
 	Digest            uint64                 `json:"digest,omitzero,string"`
 	Recopies          uint64                 `json:"recopies,omitzero"`
@@ -928,6 +929,7 @@ const (
 	EndDeadlock       EndReason = 11
 	EndForbidden      EndReason = 12
 	EndAbandoned      EndReason = 13
+	EndMoved          EndReason = 14
 )
 
 var endReasonNames = names{
@@ -944,6 +946,7 @@ var endReasonNames = names{
 	EndDeadlock:       "deadlock",
 	EndForbidden:      "forbidden",
 	EndAbandoned:      "abandoned",
+	EndMoved:          "moved",
 }
 
 // String returns the value's word.

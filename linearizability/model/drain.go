@@ -14,12 +14,14 @@ type drain struct {
 	to     string
 	number uint64
 	until  time.Duration
+	// frozen means that the range also rejects writes that need no grant.
+	frozen bool
 }
 
-// use is a path that a command needs. A drain rejects only new ones.
+// use is a path that a command needs. A drain rejects new ones, and writes once it is frozen.
 type use struct {
-	path  string
-	isNew bool
+	path          string
+	isNew, writes bool
 }
 
 // misrouted rejects a command whose paths the cluster may not serve now. Otherwise the result is zero. x is nil without a session.
@@ -31,7 +33,7 @@ func (s *Service) misrouted(x *session, c *history.Command) history.Result {
 	switch c.Kind { //nolint:exhaustive // the others have no path, or need a grant, which never moves
 	case history.CommandAcquire:
 		for _, want := range append([]history.LockRequest{{Path: c.Path}}, c.And.Items()...) {
-			uses = append(uses, use{want.Path, cmp.Or(s.locks[want.Path], &lock{}).of(x, c.Owner) == nil})
+			uses = append(uses, use{path: want.Path, isNew: x == nil || !s.holdsUpDrain(x, c.Owner)})
 		}
 	case history.CommandSetACL, history.CommandSetRules, history.CommandSetClusters, history.CommandSetRoutes,
 		history.CommandActivateCluster, history.CommandCopyValues:
@@ -39,10 +41,10 @@ func (s *Service) misrouted(x *session, c *history.Command) history.Result {
 			return s.reject(history.ReasonRoutes)
 		}
 	case history.CommandSetValue:
-		uses = append(uses, use{c.Path, c.Token == 0})
+		uses = append(uses, use{path: c.Path, writes: c.Token == 0})
 	case history.CommandChangeKeys:
 		for _, k := range c.Keys.Items() {
-			uses = append(uses, use{k.Path, k.Action == history.KeyPut && k.Token == 0})
+			uses = append(uses, use{path: k.Path, isNew: k.Action == history.KeyPut && k.Token == 0})
 		}
 	case history.CommandRevoke:
 		if len(cmp.Or(s.locks[c.Path], &lock{}).holders) == 0 {
@@ -81,7 +83,7 @@ func (s *Service) rejectUses(uses ...use) history.Result {
 			return s.reject(history.ReasonCrossShard)
 		}
 	}
-	if s.drain.number != 0 && slices.ContainsFunc(uses, func(u use) bool { return u.isNew && t.routes.contains(s.drain.of, u.path) }) {
+	if slices.ContainsFunc(uses, func(u use) bool { return s.drains(u.path) && (u.isNew || u.writes && s.drain.frozen) }) {
 		return s.moving(movingHint)
 	}
 	return history.Result{}
@@ -113,19 +115,67 @@ func (s *Service) keepDrain(_ *session, c *history.Command) history.Result {
 	case s.drain.number == 0:
 		s.lastToken++
 		s.drain = drain{of: c.Range, to: c.To, number: s.lastToken}
+		s.reroute()
 	case s.drain.of != c.Range || s.drain.to != c.To:
 		rejection.RetryAfter = s.drain.until - s.now
 		return rejection
 	}
-	r := history.Result{Kind: history.ResultDrained, Number: s.drain.number, Position: s.position()}
+	number := s.drain.number
+	s.drain.frozen = s.drain.frozen || !c.Writable
 	s.drain.until = s.now + c.For
 	s.lapseDrain()
-	return r
+	return history.Result{Kind: history.ResultDrained, Number: number, Position: s.position()}
 }
 
 func (s *Service) lapseDrain() {
-	if s.drain.until <= s.now {
+	if s.drain.number != 0 && s.drain.until <= s.now {
 		s.drain = drain{}
+		s.reroute()
+	}
+}
+
+func (s *Service) drains(path string) bool {
+	return s.drain.number != 0 && s.table.routes.contains(s.drain.of, path)
+}
+
+// holdsUpDrain reports whether an owner, or one around its session, holds a lock that is draining.
+// The service examines only 256 grants, which no workload exceeds.
+func (s *Service) holdsUpDrain(x *session, owner uint64) bool {
+	return slices.ContainsFunc(append([]history.Outer{{Session: x.id, Owner: owner}}, x.outers...), func(o history.Outer) bool {
+		holder := s.sessions[o.Session]
+		inRange := func(g *grant) bool { return g.owner == o.Owner && s.drains(g.lock.path) }
+		return holder != nil && slices.ContainsFunc(holder.grants, inRange)
+	})
+}
+
+func (s *Service) wantsDraining(w *waiter) bool {
+	return slices.ContainsFunc(w.requested, func(r history.LockRequest) bool { return s.drains(r.Path) })
+}
+
+// meetsDrain reports whether a request wants a draining lock, or conflicts with a waiter that does.
+func (s *Service) meetsDrain(w *waiter) bool {
+	return s.wantsDraining(w) || slices.ContainsFunc(those(s.waiting(), s.wantsDraining), func(o *waiter) bool {
+		return slices.ContainsFunc(w.places, func(p place) bool { return o.at(p.path) != 0 && goesFirst(p.mode, o.at(p.path)) })
+	})
+}
+
+// mustPark reports whether granting a request would give the draining range a new holder.
+func (s *Service) mustPark(w *waiter) bool {
+	return s.wantsDraining(w) && !s.holdsUpDrain(w.session, w.owner)
+}
+
+// hasMoved reports whether a request waits for a lock that the cluster does not serve.
+func (s *Service) hasMoved(w *waiter) bool {
+	return s.table != nil && w.converts == nil && slices.ContainsFunc(w.requested, func(r history.LockRequest) bool {
+		return !s.table.owns(s.table.routes.Find(r.Path))
+	})
+}
+
+// reroute visits all waiters after a change of the drain or the table.
+func (s *Service) reroute() {
+	if len(s.waiting()) > 0 {
+		s.requeueing.begin()
+		s.requeue(requeuedAtOnce)
 	}
 }
 

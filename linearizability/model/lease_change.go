@@ -145,7 +145,7 @@ func (s *Service) endEmptyLeases() {
 func (s *Service) endLease(x *session, rejection history.Result) {
 	delete(s.sessions, x.id)
 	s.leases = remove(s.leases, x)
-	if !x.isKey() {
+	if !x.isKey() && x.lease.lost != history.EndMoved {
 		s.keepReceipt(x.secretHash, x.principal, rejection)
 	}
 }

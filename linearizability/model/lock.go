@@ -82,6 +82,8 @@ type waiter struct {
 	// converts is the grant to convert, or nil.
 	converts   *grant
 	persistent bool
+	// parked means that the request's turn came during a drain.
+	parked bool
 }
 
 type lockDelay struct {
@@ -330,7 +332,7 @@ func (s *Service) settle() {
 				if next != nil && w.key.compare(next.key) >= 0 {
 					break
 				}
-				if s.fit(w) && s.free(w) {
+				if !w.parked && s.fit(w) && s.free(w) {
 					next = w
 				}
 			}
@@ -339,14 +341,21 @@ func (s *Service) settle() {
 			break
 		}
 		s.spend(movesToServe + s.movesOf(next))
-		if !s.mayWait(next) {
+		switch {
+		case !s.mayWait(next):
 			s.endWait(next, history.EndForbidden)
-			continue
-		}
-		s.dequeue(next)
-		if next.converts != nil {
+		case s.hasMoved(next):
+			s.endWait(next, history.EndMoved)
+		case s.mustPark(next):
+			next.parked = true
+			if next.key.class == classNested {
+				s.requeueing.begin()
+			}
+		case next.converts != nil:
+			s.dequeue(next)
 			s.swap(next.converts, next.requested[0].Mode, next)
-		} else {
+		default:
+			s.dequeue(next)
 			s.give(next)
 		}
 	}

@@ -116,7 +116,7 @@ func (s *Service) takePermits(c *history.Command) history.Result {
 	}
 	var uses []use
 	for _, l := range c.Limits.Items() {
-		uses = append(uses, use{l.Path, !c.Withdraw})
+		uses = append(uses, use{path: l.Path, writes: !c.Withdraw})
 	}
 	if r := s.admit(c, history.Acquire, uses...); r.Reason != 0 {
 		return r
@@ -209,7 +209,7 @@ func (s *Service) resetLimiter(c *history.Command) history.Result {
 	if s.chargeOf(c) != nil {
 		return s.done()
 	}
-	if r := cmp.Or(s.admit(c, history.Acquire, use{c.Path, true}), s.overCharges(c.Principal)); r.Reason != 0 {
+	if r := cmp.Or(s.admit(c, history.Acquire, use{path: c.Path, writes: true}), s.overCharges(c.Principal)); r.Reason != 0 {
 		return r
 	}
 	if r := s.record(history.RecordLimiter, c.Path, c.Key); r != nil {

@@ -106,7 +106,7 @@ func (s *Service) expireRecords() {
 		switch {
 		case r.kind == history.RecordLimiter:
 			s.checkLimiter(r)
-		case s.table != nil && s.rejectUses(use{r.path, true}).Reason != 0:
+		case s.table != nil && s.rejectUses(use{path: r.path, writes: true}).Reason != 0:
 			r.checkAt = s.secondAfter(time.Minute) // runs must not change during a move
 		default:
 			s.forgetRun(r)

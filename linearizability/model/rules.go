@@ -119,10 +119,14 @@ func (s *Service) requeue(moves int) {
 		return
 	}
 	done := s.proceed(&s.requeueing, max(s.moves-moves, 0), func(w *waiter) {
-		if next := s.keyOf(w, w.id); next != w.key {
+		switch next, parked := s.keyOf(w, w.id), w.parked && s.mustPark(w); {
+		case s.hasMoved(w):
+			s.spend(movesToEnd * s.movesOf(w))
+			s.endWait(w, history.EndMoved)
+		case next != w.key || parked != w.parked:
 			s.spend(movesToServe + s.movesOf(w))
 			s.leaveQueues(w)
-			w.key = next
+			w.key, w.parked = next, parked
 			s.enterQueues(w)
 		}
 	})
@@ -153,6 +157,13 @@ type key struct {
 	id    uint64
 }
 
+// The classes of keys, in queue order.
+const (
+	classConversion = iota
+	classNested
+	classOrdinary
+)
+
 func (k key) compare(l key) int {
 	return cmp.Or(cmp.Compare(k.class, l.class), cmp.Compare(k.rank, l.rank), cmp.Compare(k.id, l.id))
 }
@@ -162,14 +173,17 @@ func (k key) compare(l key) int {
 func (s *Service) keyOf(w *waiter, id uint64) key {
 	r := s.rulesOf(w.requested[0].Path)
 	if w.converts != nil {
-		return key{0, int64(w.index), id}
+		return key{classConversion, int64(w.index), id}
 	}
 	for _, want := range w.requested {
 		if s.rulesOf(want.Path).path != r.path {
 			r.policy = history.FIFO // with several policies, log order decides
 		}
 	}
-	k := key{class: 1, id: id}
+	k := key{class: classOrdinary, id: id}
+	if s.holdsUpDrain(w.session, w.owner) && s.meetsDrain(w) {
+		k.class = classNested
+	}
 	switch r.policy {
 	case history.FIFO:
 		k.rank = int64(w.sinceTime)

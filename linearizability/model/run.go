@@ -158,7 +158,8 @@ func (s *Service) forgetRun(r *record) {
 
 func (s *Service) finishRun(c *history.Command) history.Result {
 	r := s.run(c.Path, c.ID)
-	if rejection := s.admit(c, history.Acquire, use{c.Path, r != nil && r.run.State == history.RunUnfinished}); rejection.Reason != 0 {
+	late := r != nil && r.run.State == history.RunUnfinished
+	if rejection := s.admit(c, history.Acquire, use{path: c.Path, writes: late}); rejection.Reason != 0 {
 		return rejection
 	}
 	switch {
@@ -192,7 +193,7 @@ func (s *Service) interruptRuns() {
 }
 
 func (s *Service) deleteRun(c *history.Command) history.Result {
-	if rejection := s.admit(c, history.Force, use{c.Path, true}); rejection.Reason != 0 {
+	if rejection := s.admit(c, history.Force, use{path: c.Path, writes: true}); rejection.Reason != 0 {
 		return rejection
 	}
 	switch r, floor := s.run(c.Path, c.ID), s.record(history.RecordFloor, c.Path, ""); {

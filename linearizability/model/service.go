@@ -87,8 +87,8 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	s.told = 0
 	s.freed = 0
 	s.changes = nil
-	s.lapseDrain()
 	s.moves = int(s.limits.MovesPerEntry)
+	s.lapseDrain()
 	s.step(s.settle)
 	s.step(s.fireDue)
 	s.step(s.freeEnded)

@@ -205,7 +205,7 @@ func (s *Service) spread(x *session, c *history.Command) history.Result {
 	if s.table.routes.of(c.Path).spread {
 		return s.done()
 	}
-	if r := s.rejectUses(use{c.Path, true}); r.Reason != 0 {
+	if r := s.rejectUses(use{path: c.Path, isNew: true}); r.Reason != 0 {
 		return r
 	}
 	hasRuns := first(s.budgetOf(history.RecordRun).used, func(r *record) bool { return r.path == c.Path }) != nil
@@ -233,6 +233,7 @@ func (s *Service) putTable(x *session, path string, next *table, counter uint64)
 	}
 	s.forgetCopies()
 	s.change(history.Change{Kind: history.ChangeRoutesSet, Path: path, Session: x.id, Name: x.principal})
+	s.reroute()
 	return s.done()
 }
 

@@ -11,7 +11,8 @@ import (
 // Owner checks that the clusters of a federation divide the paths among them. It goes by the tables that their nodes have applied.
 var Owner = Oracle{
 	history.OraclePathOwnership, "At most one cluster serves a path, and one does after the healing and a sync. " +
-		"No other cluster grants its lock or writes its value, and it does not move while it has a grant, a waiter or a lock delay.", checkOwner,
+		"No other cluster grants its lock or writes its value, and it does not move while it has a grant or a lock delay. " +
+		"Its waiters do not stay behind.", checkOwner,
 }
 
 // owners has the routes of each confirmed cluster.
@@ -66,6 +67,7 @@ func checkOwner(log *history.Log) Assessment {
 		case history.Phase:
 			if e.Name == history.PhaseSettled {
 				o.count(l.Seq, 1 /* least */)
+				o.checkWaiters(l.Seq)
 			}
 		}
 	}
@@ -91,8 +93,19 @@ func (o *ownership) entry(l history.Line, e history.Entry) {
 	o.count(l.Seq, 0 /* least */)
 	for _, g := range o.busy[l.Cluster] {
 		o.checked()
-		if path := g.change.Path; before.serves(l.Cluster, path) && !o.serves(l.Cluster, path) {
+		if path := g.change.Path; g.change.Kind != history.ChangeQueued && before.serves(l.Cluster, path) && !o.serves(l.Cluster, path) {
 			o.broke([]uint64{g.seq, l.Seq}, "cluster %s gives %s away, although this has not ended: %v", l.Cluster, path, g.change)
+		}
+	}
+}
+
+// checkWaiters checks that no request is still waiting in a cluster that has lost its lock.
+func (o *ownership) checkWaiters(seq uint64) {
+	for _, cluster := range slices.Sorted(maps.Keys(o.owners)) {
+		for _, g := range o.busy[cluster] {
+			if g.change.Kind == history.ChangeQueued && !o.serves(cluster, g.change.Path) {
+				o.broke([]uint64{g.seq, seq}, "cluster %s no longer serves %s, but has a waiter: %v", cluster, g.change.Path, g.change)
+			}
 		}
 	}
 }

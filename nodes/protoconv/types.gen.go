@@ -857,6 +857,7 @@ func Explained(in *engine.Explained) (out *lockstepv1.ExplainedWaiter) {
 	}
 	out.More = in.More
 	out.Hidden = in.Hidden
+	out.Moving = in.Moving
 	return out
 }
 
@@ -1284,6 +1285,7 @@ func fromDrain(in *lockstepv1.Drain) (out *engine.Drain) {
 	out.To = in.GetTo()
 	out.Number = engine.Token(in.GetNumber())
 	out.For = time.Duration(in.GetForNs())
+	out.Writable = in.GetWritable()
 	return out
 }
 

@@ -83,6 +83,8 @@ type mix struct {
 	records int
 	// lowMemory makes clients hoard locks under a memory limit that one principal can exhaust.
 	lowMemory bool
+	// onlyDrains limits the mover to drainStep, so that queues can build up.
+	onlyDrains bool
 }
 
 // agree applies a random log.
@@ -109,6 +111,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 	w.records, w.engine = with.records, func() *engine.Engine { return e }
 	if with.moves > 0 {
 		w.federate(with.moves)
+		w.onlyDrains = with.onlyDrains
 	}
 	for index := uint64(1); index < 400; index++ {
 		entry := w.entry(index)

@@ -47,6 +47,8 @@ func (w *world) move(r engine.Request) engine.Command {
 		return &engine.SetRoutes{Request: r, Table: w.otherTable(*table, name)}
 	case slices.ContainsFunc(table.Routes, table.Awaits) && w.chance(2):
 		return w.finishHandoff(r, table)
+	case n == 6 && d.Number != 0:
+		return &engine.Spread{Request: r, Path: d.Range.Prefix}
 	case n < 8:
 		return &engine.Spread{Request: r, Path: pick(w, "/s", "/s", "/a", "/b", pick(w, "/", "/redis", "/a/b"))}
 	case n < 12:
@@ -57,7 +59,29 @@ func (w *world) move(r engine.Request) engine.Command {
 		d = engine.Draining{Range: w.someRange(table), To: pick(w, table.Clusters...).Name, Number: pick(w, 0, 0, 0, w.recentToken())}
 	}
 	length := pick(w, 0, time.Second, 5*time.Second, time.Minute, time.Minute, time.Minute+1)
-	return &engine.Drain{Request: r, Range: d.Range, To: d.To, Number: d.Number, For: length}
+	return &engine.Drain{Request: r, Range: d.Range, To: d.To, Number: d.Number, For: length, Writable: w.chance(2)}
+}
+
+// drainStep begins, aborts or commits a drain. A range that has left comes back with the next step.
+func (w *world) drainStep(r engine.Request) engine.Command {
+	table, d := w.engine().Routes(), w.engine().Draining()
+	switch {
+	case table == nil:
+		return &engine.InitRoutes{Request: r, Federation: "f", Cluster: "a"}
+	case len(table.Clusters) == 1:
+		return &engine.SetClusters{Request: r, Federation: "f", Clusters: routes.Clusters{{Name: "b"}}}
+	case !table.Confirmed:
+		return w.move(r)
+	case len(table.Routes.OwnedBy("b")) > 0:
+		back, gone := *table, table.Routes.OwnedBy("b")[0]
+		back.Routes = table.Routes.With(routes.Route{Range: gone.Range, Cluster: "a", Number: gone.Number + 1})
+		return &engine.SetRoutes{Request: r, Table: back}
+	case d.Number == 0:
+		return &engine.Drain{Request: r, Range: w.someRange(table), To: "b", For: time.Minute, Writable: w.chance(2)}
+	case w.chance(6):
+		return &engine.TransferRange{Request: r, Number: d.Number}
+	}
+	return &engine.Drain{Request: r, Range: d.Range, To: d.To, For: pick(w, 0, time.Second), Writable: w.chance(2)}
 }
 
 // finishHandoff copies or accepts a pending range.
@@ -168,6 +192,18 @@ func TestProp_ModelKnowsTheSameRoutes(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestProp_ModelKnowsTheSameDrains applies logs in which drains meet long queues.
+func TestProp_ModelKnowsTheSameDrains(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not with -short: a long search of a single goroutine")
+	}
+	happened := make(map[string]int)
+	for seed := range uint64(150) {
+		agree(t, 45_000+seed, mix{leases: 12, records: 30, moves: 10, onlyDrains: true}, happened)
+	}
+	assert.Positive(t, happened["wait-ended for moved"])
 }
 
 func TestModelKnowsTheSameSlots(t *testing.T) {

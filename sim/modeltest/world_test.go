@@ -56,6 +56,8 @@ type world struct {
 	// moves is n if one request in n is that of a mover, and 0 for none. engine returns the state after the last entry.
 	moves  int
 	engine func() *engine.Engine
+	// onlyDrains is as in mix.
+	onlyDrains bool
 }
 
 type held struct {
@@ -177,6 +179,9 @@ func (w *world) outers() (outers []engine.Outer) {
 func (w *world) request(p *person) engine.Command {
 	r := w.header(p)
 	if w.moves > 0 && w.chance(w.moves) {
+		if w.onlyDrains {
+			return w.drainStep(r)
+		}
 		return w.move(r)
 	}
 	if r.Sequence > 1 && w.chance(9) {

@@ -8372,7 +8372,9 @@ type ExplainedWaiter struct {
 	// More holders, delays or waiters block the request than are listed.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// There are further blockers that the client's principal may not read.
-	Hidden        bool `protobuf:"varint,70,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	Hidden bool `protobuf:"varint,70,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	// One of its locks is moving to another cluster, so it is granted here only if the move is aborted.
+	Moving        bool `protobuf:"varint,4,opt,name=moving,proto3" json:"moving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8431,6 +8433,13 @@ func (x *ExplainedWaiter) GetMore() bool {
 func (x *ExplainedWaiter) GetHidden() bool {
 	if x != nil {
 		return x.Hidden
+	}
+	return false
+}
+
+func (x *ExplainedWaiter) GetMoving() bool {
+	if x != nil {
+		return x.Moving
 	}
 	return false
 }
@@ -13982,7 +13991,7 @@ type RangeState struct {
 	Served bool `protobuf:"varint,1,opt,name=served,proto3" json:"served,omitempty"`
 	// The number of the cluster's drain, or 0.
 	Drain uint64 `protobuf:"varint,2,opt,name=drain,proto3" json:"drain,omitempty"`
-	// The summary. busy counts the locks with a grant, a waiter or a lock delay. locks has the first of them, with their first holders.
+	// The summary. busy counts the locks with a grant or a lock delay. locks has the first of them, with their first holders.
 	Busy       uint64  `protobuf:"varint,3,opt,name=busy,proto3" json:"busy,omitempty"`
 	Locks      []*Lock `protobuf:"bytes,4,rep,name=locks,proto3" json:"locks,omitempty"`
 	Values     uint64  `protobuf:"varint,5,opt,name=values,proto3" json:"values,omitempty"`
@@ -14468,7 +14477,10 @@ type Drain struct {
 	// 0 begins a drain, or joins one with the same range and target.
 	Number uint64 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
 	// How long the drain lasts from now, at most a minute. 0 ends it.
-	ForNs         int64 `protobuf:"varint,5,opt,name=for_ns,json=forNs,proto3" json:"for_ns,omitempty"`
+	ForNs int64 `protobuf:"varint,5,opt,name=for_ns,json=forNs,proto3" json:"for_ns,omitempty"`
+	// Keeps values, rate limiters and run records writable while the holders finish. The first Drain
+	// without it freezes them for the rest of the drain, as TransferRange requires.
+	Writable      bool `protobuf:"varint,6,opt,name=writable,proto3" json:"writable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14536,6 +14548,13 @@ func (x *Drain) GetForNs() int64 {
 		return x.ForNs
 	}
 	return 0
+}
+
+func (x *Drain) GetWritable() bool {
+	if x != nil {
+		return x.Writable
+	}
+	return false
 }
 
 type Drained struct {
@@ -15747,12 +15766,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\areasons\x18\x03 \x03(\tR\areasons\":\n" +
 	"\x06Advice\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12\x16\n" +
-	"\x06effect\x18\x02 \x01(\tR\x06effect\"\x9d\x01\n" +
+	"\x06effect\x18\x02 \x01(\tR\x06effect\"\xb5\x01\n" +
 	"\x0fExplainedWaiter\x12+\n" +
 	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x121\n" +
 	"\bblockers\x18\x02 \x03(\v2\x15.lockstep.v1.BlockersR\bblockers\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x16\n" +
-	"\x06hidden\x18F \x01(\bR\x06hidden\"\x88\x02\n" +
+	"\x06hidden\x18F \x01(\bR\x06hidden\x12\x16\n" +
+	"\x06moving\x18\x04 \x01(\bR\x06moving\"\x88\x02\n" +
 	"\bBlockers\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12*\n" +
@@ -16215,13 +16235,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05first\x18\x04 \x01(\bR\x05first\"P\n" +
 	"\x06Spread\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
-	"\x04path\x18\x02 \x01(\tR\x04path\"\xa4\x01\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\"\xc0\x01\n" +
 	"\x05Drain\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12(\n" +
 	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\tR\x02to\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\x04R\x06number\x12\x15\n" +
-	"\x06for_ns\x18\x05 \x01(\x03R\x05forNs\"T\n" +
+	"\x06for_ns\x18\x05 \x01(\x03R\x05forNs\x12\x1a\n" +
+	"\bwritable\x18\x06 \x01(\bR\bwritable\"T\n" +
 	"\aDrained\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xb4\x01\n" +

@@ -222,6 +222,8 @@ const (
 	EndReason_END_REASON_FORBIDDEN EndReason = 12
 	// A lease had to wait, and its caller stopped asking before it learned of a grant.
 	EndReason_END_REASON_ABANDONED EndReason = 13
+	// A wait ended because this cluster no longer serves one of its locks. A new request is redirected.
+	EndReason_END_REASON_MOVED EndReason = 14
 )
 
 // Enum value maps for EndReason.
@@ -241,6 +243,7 @@ var (
 		10: "END_REASON_WOUNDED",
 		12: "END_REASON_FORBIDDEN",
 		13: "END_REASON_ABANDONED",
+		14: "END_REASON_MOVED",
 	}
 	EndReason_value = map[string]int32{
 		"END_REASON_UNSPECIFIED":     0,
@@ -257,6 +260,7 @@ var (
 		"END_REASON_WOUNDED":         10,
 		"END_REASON_FORBIDDEN":       12,
 		"END_REASON_ABANDONED":       13,
+		"END_REASON_MOVED":           14,
 	}
 )
 
@@ -4180,7 +4184,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x1eSESSION_STATE_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18SESSION_STATE_KIND_ALIVE\x10\x01\x12\x1f\n" +
 	"\x1bSESSION_STATE_KIND_JEOPARDY\x10\x02\x12\x1e\n" +
-	"\x1aSESSION_STATE_KIND_EXPIRED\x10\x03*\x83\x03\n" +
+	"\x1aSESSION_STATE_KIND_EXPIRED\x10\x03*\x99\x03\n" +
 	"\tEndReason\x12\x1a\n" +
 	"\x16END_REASON_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13END_REASON_RELEASED\x10\x01\x12\x1e\n" +
@@ -4196,7 +4200,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x12END_REASON_WOUNDED\x10\n" +
 	"\x12\x18\n" +
 	"\x14END_REASON_FORBIDDEN\x10\f\x12\x18\n" +
-	"\x14END_REASON_ABANDONED\x10\r*\xb8\x05\n" +
+	"\x14END_REASON_ABANDONED\x10\r\x12\x14\n" +
+	"\x10END_REASON_MOVED\x10\x0e*\xb8\x05\n" +
 	"\tEventKind\x12\x1a\n" +
 	"\x16EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bEVENT_KIND_LEADERSHIP_BEGAN\x10\x01\x12\x1d\n" +

@@ -20,7 +20,8 @@ const (
 
 // MoveOptions are the options of all calls that move ranges.
 type MoveOptions struct {
-	// Pause is how long a range may take to become idle. New requests wait meanwhile. 0 means DefaultPause.
+	// Pause is how long a range may take to become idle. Meanwhile, only the nested requests of its
+	// holders are granted. 0 means DefaultPause.
 	Pause time.Duration
 	// Revoke asks the holders to release their locks. It never breaks a grant, and leaves persistent locks and leases without an end alone.
 	Revoke bool

@@ -154,6 +154,7 @@ func (m *move) checkDrain(state admin.RangeState) error {
 func (m *move) awaitIdle(ctx context.Context) error {
 	clock := m.operator.clock
 	began := clock.Now()
+	m.drain.Writable = true
 	for poll := minPoll; ; poll = min(2*poll, maxPoll) {
 		if err := m.keepDrain(ctx); err != nil {
 			return err
@@ -161,6 +162,11 @@ func (m *move) awaitIdle(ctx context.Context) error {
 		state, err := m.source.admin.Range(ctx, m.Range)
 		if err := cmp.Or(m.source.wrap(err), m.checkDrain(state)); err != nil {
 			return err
+		}
+		if state.Busy == 0 && m.drain.Writable {
+			// The holders have finished. Freeze the data now, and summarize it again.
+			m.drain.Writable, m.renewed = false, time.Time{}
+			continue
 		}
 		m.State = state
 		m.opts.report(m.Step, PhaseDraining)

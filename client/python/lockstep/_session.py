@@ -28,6 +28,7 @@ _WAIT_ENDS = {
     "deadlock": ("aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"),
     "wounded": ("aborted", "an older request needs the lock first: release your locks, then try again", "deadlock"),
     "forbidden": ("permission_denied", "your principal has lost the permission to acquire it", "forbidden"),
+    "moved": ("unavailable", "the lock is moving to another cluster", "moving"),  # the response to the retry names the new owner
 }
 
 

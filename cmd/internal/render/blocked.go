@@ -35,6 +35,9 @@ func Blocked(x *inspect.Explanation, w *inspect.ExplainedWaiter) string {
 			ahead = ", behind " + labelsOf(x.Sessions).of(b.Ahead.Session)
 		}
 	}
+	if w.Moving {
+		return ", which is moving to another cluster"
+	}
 	if w.Hidden && ahead == "" {
 		return ", which is blocked by a client that you may not see"
 	}

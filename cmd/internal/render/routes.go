@@ -228,9 +228,6 @@ func (p *page) blockers(s *MoveStep) {
 		for _, d := range l.LockDelays {
 			t.add(l.Path, "a lock delay", "", "", until(d.Until, l.Now), number(l.Waiters))
 		}
-		if len(l.Holders)+len(l.LockDelays) == 0 {
-			t.add(l.Path, "", "", "", "", number(l.Waiters))
-		}
 	}
 	p.section("", t)
 	if more := s.State.Busy - uint64(len(s.State.Locks)); more > 0 {

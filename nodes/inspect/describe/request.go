@@ -22,6 +22,9 @@ func (d *describer) request(place int, x *lockstepv1.ExplainedWaiter) *lockstepv
 	if x.GetHidden() {
 		because = append(because, "a holder or a request that you may not see is in its way: ask an operator")
 	}
+	if x.GetMoving() {
+		because = append(because, "the lock is moving to another cluster, where the request will continue")
+	}
 	if len(because) == 0 {
 		because = append(because, "nothing blocks it any more: the next log entry grants it")
 	}

@@ -53,7 +53,9 @@ export class SessionClaim extends Claim {
 
   /** Makes one server request. It returns false if the claim needs another one. */
   async #attempt(): Promise<boolean> {
-    await this.#waitUntil(() => this.head() === this);
+    // A move that has paused the calls ahead may be waiting for the outer grant.
+    const nested = this.outers().length > 0;
+    await this.#waitUntil(() => this.head() === this || (nested && !!this.head().target.rejection), nested ? POLL_MS : Infinity);
     await this.#chooseCluster();
     if (this.waitLeftMs() <= 0) this.leaveLines(); // it needs no queue position
     if (!this.wanted()) return false;
@@ -114,10 +116,10 @@ export class SessionClaim extends Claim {
     return !holding.state.mustStop && left(holding.state.hold) > terms.marginMs;
   }
 
-  async #waitUntil(condition: () => boolean): Promise<void> {
+  async #waitUntil(condition: () => boolean, pollMs = Infinity): Promise<void> {
     while (this.wanted() && !condition()) {
       if (now() >= this.#reportAt) void this.#reportLongWait();
-      await this.changed.wait(this.#reportAt - now());
+      await this.changed.wait(Math.min(this.#reportAt - now(), pollMs));
     }
   }
 

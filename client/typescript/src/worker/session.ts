@@ -23,6 +23,7 @@ const WAIT_ERRORS: Record<string, Error> = {
   deadlock: new DeadlockError("waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"),
   wounded: new DeadlockError("an older request needs the lock first: release your locks, then try again", "deadlock"),
   forbidden: new DeniedError("your principal has lost the permission to acquire it", "forbidden"),
+  moved: new RejectedError("the lock is moving to another cluster", "moving"), // the response to the retry names the new owner
 };
 
 /** Urgent requests keep or release locks, and do not wait behind the others. */

@@ -21,9 +21,9 @@ import (
 
 const moveHelp = `
 
-A held lock never moves. New requests for the range wait, while holders finish and queues are
-served. Then the values are copied, and the new cluster takes over, with higher fencing tokens.
-Slots move 16 at a time.
+A held lock never moves. Holders finish, including their nested locks, while all other requests for
+the range wait. Then the values are copied, and the new cluster takes over, with higher fencing
+tokens. Waiters continue there. Slots move 16 at a time.
 
 If the range is still in use after --pause, it stays where it is, and the command names the locks
 and exits with 75. --revoke asks holders to release, as "lockstep release --force" does. That stops

@@ -1,0 +1,128 @@
+package engine
+
+import (
+	"slices"
+	"strings"
+
+	"lockstep/api/lockpath"
+	"lockstep/engine/queue"
+)
+
+// A drain splits requests into two groups. Those nested in a grant in the range go first in its
+// queues, because the range cannot become idle until they finish. Other waiters for the range are
+// parked when their turn comes. They keep their keys, so an aborted move preserves their order.
+
+// maxDrainScan limits the paths that nestedInDrain and meetsDrain examine. A miss can make a move
+// time out, but is safe.
+const maxDrainScan = 256
+
+// isDraining reports whether a path is in the draining range.
+func (st *state) isDraining(path string) bool {
+	f := st.federation
+	return f != nil && f.drain.Number != 0 && f.table.Routes.Contains(f.drain.Range, path)
+}
+
+// nestedInDrain reports whether an owner, or one that its session is nested in, has a grant in the
+// draining range. Only "/" and slots need a scan, because their paths are not contiguous.
+func (e *Engine) nestedInDrain(id SessionID, owner OwnerID) bool {
+	if e.federation == nil || e.federation.drain.Number == 0 {
+		return false
+	}
+	s, _ := e.sessions.Get(id)
+	prefix, examined := e.federation.drain.Range.Prefix, 0
+	for _, o := range append([]Outer{{id, owner}}, s.outers()...) {
+		holder, found := e.sessions.Get(o.Session)
+		if !found {
+			continue
+		}
+		if holder.holdsAny(o.Owner, prefix) && e.isDraining(prefix) {
+			return true
+		}
+		for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
+			for k := range holder.own.owned.From(ownKey{o.Owner, intent, strings.TrimSuffix(prefix, "/") + "/"}) {
+				if k.owner != o.Owner || k.intent != intent || !lockpath.Contains(prefix, k.path) || examined == maxDrainScan {
+					break
+				}
+				if e.isDraining(k.path) {
+					return true
+				}
+				examined++
+			}
+		}
+	}
+	return false
+}
+
+func (e *Engine) wantsDraining(w *waiter) bool {
+	return slices.ContainsFunc(w.requested, func(r LockRequest) bool { return e.isDraining(r.Path) })
+}
+
+// meetsDrain reports whether a parked waiter could block a request. Outside the range, that takes a
+// waiter for locks on both sides.
+func (e *Engine) meetsDrain(w *waiter) bool {
+	if e.wantsDraining(w) {
+		return true
+	}
+	examined := 0
+	for _, p := range w.places {
+		l, found := e.findLock(p.path)
+		if !found || l.line == nil {
+			continue
+		}
+		for m := range queue.Blockers(p.mode).All() {
+			for other := range l.line.waiters.InMode(m, queue.Last) {
+				if e.wantsDraining(other) {
+					return true
+				}
+				examined += len(other.requested)
+				if examined >= maxDrainScan {
+					return false
+				}
+			}
+		}
+	}
+	return false
+}
+
+// mustPark reports whether the drain forbids granting a waiter.
+func (e *Engine) mustPark(w *waiter) bool {
+	return e.wantsDraining(w) && w.convert == 0 && !e.nestedInDrain(w.session, w.owner)
+}
+
+// hasMoved reports whether a waiter needs a lock that the cluster no longer serves. A conversion
+// stays with its grant.
+func (e *Engine) hasMoved(w *waiter) bool {
+	return w.convert == 0 && slices.ContainsFunc(w.requested, func(r LockRequest) bool { return !e.Routes().Serves(r.Path) })
+}
+
+// park replaces a grantable waiter with a parked copy, which settle ignores.
+func (e *Engine) park(w *waiter) {
+	parked := *w
+	parked.parked = true
+	e.queueAgain(e.dequeue(w), &parked)
+	e.reexamine(&parked)
+	if w.key.Nested { // its outer grant has ended, so it must make way for other nested requests
+		e.requeued.from(1)
+	}
+}
+
+// reroute starts updating all waiters after the drain or the routes have changed.
+func (e *Engine) reroute() {
+	if e.waiting.Len() > 0 {
+		e.requeued.from(1)
+		e.requeue(requeuedAtOnce)
+	}
+}
+
+// waitersFollowRoutes: once requeueing has finished, only a drain parks or promotes a waiter, and no
+// request waits for a lock of another cluster.
+func waitersFollowRoutes(e *Engine, w *waiter) error {
+	switch {
+	case e.requeued.next != 0:
+	case e.hasMoved(w):
+		return violated("its lock has moved")
+	case (w.parked || w.key.Nested) && e.Draining().Number == 0:
+		return violated("parked: %v, nested: %v, without a drain", w.parked, w.key.Nested)
+	}
+	return nil
+}
