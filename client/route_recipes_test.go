@@ -237,9 +237,19 @@ func TestRouting_MembersDuringADrain(t *testing.T) {
 		assert.NotErrorIs(t, err, members.ErrNameInUse)
 
 		require.Empty(t, left, "the group is frozen")
+		passed := inBackground(ctx, func(ctx context.Context) error {
+			for e, err := range c.Watch(ctx, freeze.Path()) {
+				if err != nil || e.Kind == client.EventGranted {
+					return err
+				}
+			}
+			return ctx.Err()
+		})
+		f.sleep(time.Second)
 		require.NoError(t, freeze.Release(ctx))
 		f.sleep(10 * time.Second)
 		require.Len(t, left, 1, "Leave is waiting for the move")
-		require.NoError(t, <-left)
+		require.Len(t, passed, 1, "Leave has bypassed the gate")
+		require.NoError(t, errors.Join(<-left, <-passed))
 	})
 }

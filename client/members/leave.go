@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // Withdraw removes the member from all views but keeps its name, so that the process can finish its
@@ -36,8 +37,8 @@ func (m *Membership) withdraw() error {
 }
 
 // Leave ends the membership and releases the name. It first waits until the group is not frozen,
-// unless the member has withdrawn or is disconnected. If a move, a full limit or a request for the
-// whole group keeps it from the gate, a freeze that starts at that moment sees it go like a crash.
+// unless the member has withdrawn or is disconnected. If a full limit or a request for the whole
+// group keeps it from the gate, a freeze that starts at that moment sees it go like a crash.
 //
 // If ctx or the request timeout ends first, Leave returns [client.ErrOutcomeUnknown] and continues
 // in the background.
@@ -56,8 +57,12 @@ func (m *Membership) leave() error {
 	for tries := 0; m.gated.Err() == nil && grant.Held(); tries++ {
 		err := m.passGate(m.gated, release, time.Time{} /* no deadline */)
 		blocked := client.Retryable(err)
-		if errors.Is(err, client.ReasonMoving) || errors.Is(err, client.ReasonLimit) {
-			// Both can last until this member has left, so it checks the gate without acquiring it.
+		if errors.Is(err, client.ReasonMoving) {
+			err = m.tryGateNested(grant, release)
+			blocked = client.Retryable(err) || errors.Is(err, client.ErrHeld)
+		}
+		if errors.Is(err, client.ReasonLimit) {
+			// That can last until this member has left, so it checks the gate without acquiring it.
 			blocked = m.gateInUse(m.gated)
 		}
 		if !blocked || !m.client.Backoff(m.gated, tries) {
@@ -68,6 +73,19 @@ func (m *Membership) leave() error {
 		return err
 	}
 	return nil
+}
+
+// tryGateNested makes a change under the gate during a move, which only admits nested requests. It
+// nests a session, because sharing the name's owner could violate the lock order.
+func (m *Membership) tryGateNested(name *client.Grant, change func() error) error {
+	outer := name.Session()
+	s, err := outer.Cluster().NewSession(m.gated, client.WithOuters(client.Outer{Session: outer.ID(), Owner: name.Owner()}))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = s.End(context.Background()) }() // otherwise it expires
+	gate := s.Lock(m.gate(), client.WithMode(client.ModeShared), client.WithWait(0), backend.Of(m.client).FailIfMoving())
+	return gate.Do(m.gated, func(context.Context, *client.Grant) error { return change() })
 }
 
 // finalGrant waits for a canceled rejoin to return. The caller has called stopAdvertising.
