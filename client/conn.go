@@ -320,6 +320,8 @@ func (h sessionHooks) UseFullHolds() {
 	h.session.fullHolds = true
 }
 
+func (h sessionHooks) FailIfMoving() { h.session.failIfMoving = true }
+
 func (h sessionHooks) Abandon() {
 	h.session.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 }

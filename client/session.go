@@ -49,6 +49,8 @@ type Session struct {
 
 	// fullHolds is set by clienthooks.UseFullHolds.
 	fullHolds bool
+	// failIfMoving is set by clienthooks.FailIfMoving.
+	failIfMoving bool
 
 	lifetime lifetime
 	feed     feed

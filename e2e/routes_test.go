@@ -34,6 +34,7 @@ func TestCommandsInAFederation(t *testing.T) {
 		{"paths", commandsFindTheOwner},
 		{"nested", nestedLocksAcrossClusters},
 		{"move", waitersFollowAMove},
+		{"drain", onlyHoldersRunDuringADrain},
 		{"listings", listingsCoverAllClusters},
 		{"settings", settingsReachAllClusters},
 		{"outage", silentClusterIsNamed},
@@ -130,6 +131,30 @@ func waitersFollowAMove(t *testing.T, a, _ *harness.Cluster) {
 	harness.Eventually(t, "the history of both clusters", func() bool {
 		return regexp.MustCompile(`(?s) b +granted.* a +granted`).MatchString(a.Must(t, "history", "/moving/held"))
 	})
+}
+
+func onlyHoldersRunDuringADrain(t *testing.T, a, _ *harness.Cluster) {
+	script := `echo holding; read line; "$0" lock /draining/inner -- echo nested; read line`
+	holder := a.CLI(t, "lock", "/draining/x", "--", "sh", "-c", script, harness.Binary(t, "lockstep"))
+	holder.Line(t, "holding")
+	queue := func(line string) *harness.Process {
+		p := a.CLI(t, strings.Fields(line)...)
+		p.Line(t, "lockstep: waiting for /draining/x, which ")
+		return p
+	}
+	latest, lease := queue("lock /draining/x --latest -- true"), queue("acquire /draining/x")
+	mover := a.CLI(t, "routes", "move", "/draining", "--to", "b", "--pause", "1m")
+	mover.Line(t, "lockstep: /draining: waiting for 1 lock")
+	exitsWith(t, a, 0, "explain /draining/x", `moving\s+to\s+another\s+cluster`)
+	exitsWith(t, a, 69, "lock /draining/y --latest -- true", "cannot rule out")
+	holder.Send("")
+	holder.Line(t, "nested")
+	holder.Send("")
+	for _, p := range []*harness.Process{holder, mover, lease} {
+		assert.Zero(t, p.Wait(t), p.Output())
+	}
+	assert.Equal(t, 69, latest.Wait(t), latest.Output())
+	a.Must(t, "release", "/draining/x", "--force", "--now")
 }
 
 func listingsCoverAllClusters(t *testing.T, a, _ *harness.Cluster) {

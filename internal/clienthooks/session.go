@@ -13,6 +13,7 @@ type SessionHooks interface {
 	Credential() Credential
 	Abandon()
 	UseFullHolds()
+	FailIfMoving()
 }
 
 // SessionHandle is embedded in client.Session. Its only method is unexported, so it adds nothing
@@ -38,3 +39,7 @@ func Abandon(s Session) { s.sessionHooks().Abandon() }
 // UseFullHolds removes the stop margin from the holds of a new session. It is for callers that
 // stop their work before HeldUntil, and for tests of the exact bound.
 func UseFullHolds(s Session) { s.sessionHooks().UseFullHolds() }
+
+// FailIfMoving makes the session's lock requests return client.ReasonMoving instead of retrying
+// during a move. Call it before the first request.
+func FailIfMoving(s Session) { s.sessionHooks().FailIfMoving() }

@@ -2,6 +2,7 @@ package lockcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -18,6 +19,14 @@ var errWaitAcross error = &cli.Error{
 	Hint: "limit the wait of the inner \"lockstep lock\" with --wait or --try, or move both namespaces to one cluster",
 }
 
+// errLatestMoved ends a request with --latest that has no place in a queue because of a move. A newer
+// request could run and finish before it is queued again.
+var errLatestMoved error = &cli.Error{
+	Text: "the lock is moving between clusters, so --latest cannot rule out a newer request",
+	Code: cli.ExitUnavailable,
+	Hint: "run the newest deployment again after the move; to see its progress: lockstep routes",
+}
+
 // atOwner calls try with the cluster that serves a path, and again if the path moves before try has got its locks. The flags that try
 // gets have the rest of --wait. connecting is from connectContext.
 func (f lockFlags) atOwner(connecting context.Context, c *client.Client, path string, try func(*client.Cluster, lockFlags) error) error {
@@ -29,7 +38,11 @@ func (f lockFlags) atOwner(connecting context.Context, c *client.Client, path st
 		if f.wait > 0 && c.Federated() {
 			f.began, f.wait = time.Now(), max(time.Until(deadline), time.Millisecond)
 		}
-		return try(owner, f)
+		err := try(owner, f)
+		if f.latest && (errors.Is(err, client.ReasonMoving) || errors.Is(err, client.ReasonMoved)) {
+			return fmt.Errorf("not waiting for %s: %w", path, errLatestMoved)
+		}
+		return err
 	})
 }
 

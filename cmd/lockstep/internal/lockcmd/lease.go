@@ -65,8 +65,7 @@ func runAcquire(
 // error; the caller must release it.
 func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockRequest, f lockFlags) (*client.Lease, error) {
 	request := client.LeaseRequest{Path: locks[0].Path, TTL: f.ttl, Label: f.label("acquire"), ClientKind: f.clientKind(), OnQueued: w.setID}
-	// --latest orders requests by lease ID. Retries during a move could give an older request a newer ID.
-	request.FailIfMoving = f.latest
+	request.FailIfMoving = f.latest // see errLatestMoved
 	for _, l := range locks[1:] {
 		request.And = append(request.And, f.withDefaults(l))
 	}

@@ -310,6 +310,9 @@ func runLocked(
 			return err
 		}
 		clienthooks.UseFullHolds(session) // lockedjob has its own margin
+		if f.latest {
+			clienthooks.FailIfMoving(session) // see errLatestMoved
+		}
 		j = &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
 		j.revoked, j.revoke = context.WithCancel(context.Background())
 		err = j.take(ctx, locks)
