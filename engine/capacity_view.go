@@ -131,6 +131,9 @@ func (v *CapacityView) measureACL(r capacity.Report) {
 	observe(capacity.ACLRules, len(v.acl.Rules))
 	observe(capacity.ACLQuotas, len(v.acl.Quotas))
 	observe(capacity.Passwords, len(v.acl.Passwords))
+	ids, names := v.acl.RevocationUsage()
+	r.Observe(capacity.ACLRevocations, capacity.Top{Used: int64(ids)}, authz.MaxRevokedIDs)
+	r.Observe(capacity.ACLRevocations, capacity.Top{Used: int64(names)}, authz.MaxRevokedNames)
 }
 
 func (v *CapacityView) measureNamespaces(r capacity.Report) {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,4 +45,28 @@ func TestPasswordsChangeOnlyWhenTheyAreNamed(t *testing.T) {
 	require.Contains(t, change(b).(*Rejected).Detail, "permanently revoked")
 	require.Equal(t, []authz.Password{limited}, e.acl.Passwords)
 	require.Equal(t, []authz.Password{a, b}, earlier, "others may still read the earlier list")
+}
+
+func TestFullRevocationListFitsASnapshotAndStillRevokes(t *testing.T) {
+	name := func(i int) string { return fmt.Sprintf("%0*d", MaxPrincipalBytes, i) }
+	list := authz.List{Passwords: []authz.Password{{ID: "0123456789ab", Principal: "ci"}}}
+	label := name(0)
+	for i := range authz.MaxRevokedIDs - 1 {
+		list.Revoked = append(list.Revoked, authz.Revoked{Principal: label, Serial: fmt.Sprintf("1%039x", i)})
+	}
+	for i := range authz.MaxRevokedNames {
+		list.Revoked = append(list.Revoked, authz.Revoked{Principal: name(i + 1), Before: 1 << 40})
+	}
+	const rulesQuotasAndPasswords = 6 << 20
+	require.Less(t, len(appendACL(nil, &acl{List: list})), maxRecordBytes-rulesQuotasAndPasswords)
+	for r, fits := range map[authz.Revoked]bool{
+		{Serial: "a1"}:                              false,
+		{Principal: "ann", Before: 1}:               false,
+		{Principal: name(1), Before: 1 << 41}:       true,
+		{Principal: "ci", Password: "0123456789ab"}: true,
+		{Principal: "*", Before: 1}:                 true,
+	} {
+		_, wrong := list.After(&authz.List{Revoked: []authz.Revoked{r}})
+		require.Equal(t, fits, wrong == "", "%+v: %s", r, wrong)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"lockstep/engine"
 	"lockstep/engine/authz"
 	"lockstep/nodes/audit"
 	"lockstep/transport"
@@ -25,11 +26,11 @@ func (n *Node) outsider(peer transport.Peer, why string) {
 	}
 }
 
-// WouldCutOff implements serve.Operators. An unresponsive member does not count toward the
+// CheckRevokedMembers implements serve.Operators. An unresponsive member does not count toward the
 // remaining quorum, because its certificate is unknown.
-func (n *Node) WouldCutOff(ctx context.Context, list *authz.List, confirmed bool) string {
+func (n *Node) CheckRevokedMembers(ctx context.Context, list *authz.List, confirmed bool) *engine.Rejected {
 	if !slices.ContainsFunc(list.Revoked, func(r authz.Revoked) bool { return r.OfNode() || r.Serial != "" }) {
-		return ""
+		return nil
 	}
 	var affected string
 	var voters, remaining int
@@ -50,11 +51,13 @@ func (n *Node) WouldCutOff(ctx context.Context, list *authz.List, confirmed bool
 	const renew = "first give it a new one, with `lockstepd certs renew`"
 	switch {
 	case affected != "" && remaining <= voters/2:
-		return affected + " uses a certificate that this revokes, and the cluster would lose its quorum, which no flag allows: " + renew
+		why := affected + " uses a certificate that this revokes, and the cluster would lose its quorum: " + renew
+		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: why}
 	case affected != "" && !confirmed:
-		return affected + " uses a certificate that this revokes, and would be disconnected: " + renew + ", or confirm that you want this"
+		why := affected + " uses a certificate that this revokes, and would be disconnected: " + renew + ", or confirm that you want this"
+		return &engine.Rejected{Reason: engine.ReasonLockout, Detail: why}
 	}
-	return ""
+	return nil
 }
 
 // certificateOf returns the certificate that a member uses for new connections, or nothing if it does not say.

@@ -37,7 +37,9 @@ func TestCertificateOfANodeIsRevoked(t *testing.T) {
 			f := aclFrame(g, version)
 			f.GetSetAcl().AllowLockout = true
 			f.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Principal: pattern, Before: c.Clocks().Wall().Unix()}}
-			require.Contains(t, g.ops.Must(f).GetRejection().GetDetail(), want)
+			rejected = g.ops.Must(f).GetRejection()
+			require.Contains(t, rejected.GetDetail(), want)
+			require.Equal(t, lockstepv1.Reason_REASON_INVALID, rejected.GetReason(), "no confirmation can help")
 		}
 
 		thief := steal(t, c, node)

@@ -59,9 +59,10 @@ var (
 	NamespaceLimiterQuota = define(Cluster, "namespace_limiter_quota", "rate limiters in one namespace", raiseQuota)
 	NamespaceRunQuota     = define(Cluster, "namespace_run_quota", "run records in one namespace", raiseQuota)
 
-	ACLRules  = define(Cluster, "acl_rules", "ACL rules", usePatterns)
-	ACLQuotas = define(Cluster, "acl_quotas", "quota entries", usePatterns)
-	Passwords = define(Cluster, "passwords", "issued passwords", "revoke unused passwords")
+	ACLRules       = define(Cluster, "acl_rules", "ACL rules", usePatterns)
+	ACLQuotas      = define(Cluster, "acl_quotas", "quota entries", usePatterns)
+	ACLRevocations = define(Cluster, "acl_revocations", "revocation entries", "revoke names or patterns instead of single credentials")
+	Passwords      = define(Cluster, "passwords", "issued passwords", "revoke unused passwords")
 
 	RoutedNamespaces = define(Cluster, "routed_namespaces", "namespaces with their own route", "move / instead of single namespaces")
 	SpreadNamespaces = define(Cluster, "spread_namespaces", "namespaces spread over clusters", "move whole namespaces instead")

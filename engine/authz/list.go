@@ -9,8 +9,7 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// MaxEntries limits a list's rules, quotas and passwords. Revocations have no limit: they are
-// permanent, so a full list would make it impossible to revoke. Only operators can add them.
+// MaxEntries limits a list's rules, quotas and passwords.
 const MaxEntries = 1024
 
 // List says who may do what. Rules only give permissions and never take any away, so their order does not
@@ -62,7 +61,7 @@ func (l *List) After(change *List) (after List, wrong string) {
 		}
 	}
 	after.Revoke(change.Revoked...)
-	return after, ""
+	return after, after.checkRevocationLimits()
 }
 
 // Matches reports whether a principal matches a pattern.

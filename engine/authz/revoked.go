@@ -8,6 +8,16 @@ import (
 	"strings"
 )
 
+// Together, these limits keep the list within one snapshot record. Revocations are permanent, so
+// each limit leaves a coarser way to revoke.
+const (
+	// MaxRevokedIDs limits serial numbers and password IDs. Existing passwords count too, so that
+	// they can always be revoked.
+	MaxRevokedIDs = 1 << 16
+	// MaxRevokedNames limits names and patterns, apart from "*" and "node/*".
+	MaxRevokedNames = 1 << 14
+)
+
 // nodes is the prefix of node principals.
 const nodes = "node/"
 
@@ -69,9 +79,37 @@ func (r Revoked) Resembles(c Credential) bool {
 	return r.Covers(c)
 }
 
-// Revokes returns the entry that revokes a credential, if there is one.
-func (l *List) Revokes(c Credential) (by Revoked, revoked bool) {
-	for _, r := range l.Revoked {
+// Index finds revocations without scanning them all. Patterns are stored under "*".
+type Index map[string][]Revoked
+
+// NewIndex indexes revocations by serial number, password ID or lowercase name.
+func NewIndex(revocations []Revoked) Index {
+	index := make(Index, len(revocations))
+	for _, r := range revocations {
+		key := cmp.Or(r.Serial, r.Password, strings.ToLower(r.Principal))
+		if strings.HasSuffix(key, "*") {
+			key = "*"
+		}
+		index[key] = append(index[key], r)
+	}
+	return index
+}
+
+// Revokes returns an entry that revokes a credential, if there is one.
+func (x Index) Revokes(c Credential) (by Revoked, revoked bool) {
+	for _, key := range [...]string{cmp.Or(c.Serial, c.Password), strings.ToLower(c.Principal), "*"} {
+		if by, revoked := findRevocation(x[key], c); revoked {
+			return by, true
+		}
+	}
+	return Revoked{}, false
+}
+
+// Revokes is like Index.Revokes, but scans the whole list.
+func (l *List) Revokes(c Credential) (by Revoked, revoked bool) { return findRevocation(l.Revoked, c) }
+
+func findRevocation(in []Revoked, c Credential) (by Revoked, revoked bool) {
+	for _, r := range in {
 		if r.Covers(c) {
 			return r, true
 		}
@@ -93,14 +131,14 @@ func (l *List) Missing(revocations []Revoked) []Revoked {
 // Revoke adds revocations, and replaces the passwords that they cover with tombstones. Otherwise
 // such a password could be reissued with a later date. It does not modify the list's old slices.
 func (l *List) Revoke(revocations ...Revoked) {
-	added := List{Revoked: l.Missing(revocations)}
-	if len(added.Revoked) == 0 {
+	added := l.Missing(revocations)
+	if len(added) == 0 {
 		return
 	}
-	all := slices.Concat(l.Revoked, added.Revoked)
+	all, index := slices.Concat(l.Revoked, added), NewIndex(added)
 	var kept []Password
 	for _, p := range l.Passwords {
-		if _, revoked := added.Revokes(p.credential()); revoked {
+		if _, revoked := index.Revokes(p.credential()); revoked {
 			all = append(all, Revoked{Principal: p.Principal, Password: p.ID})
 		} else {
 			kept = append(kept, p)
@@ -109,6 +147,28 @@ func (l *List) Revoke(revocations ...Revoked) {
 	slices.SortFunc(all, func(a, b Revoked) int { return cmp.Or(a.compare(b), cmp.Compare(b.Before, a.Before)) })
 	l.Revoked = slices.CompactFunc(all, func(a, b Revoked) bool { return a.compare(b) == 0 })
 	l.Passwords = kept
+}
+
+// RevocationUsage returns the counts that MaxRevokedIDs and MaxRevokedNames limit.
+func (l *List) RevocationUsage() (ids, names int) {
+	for _, r := range l.Revoked {
+		if r.Before == 0 {
+			ids++
+		} else if r.Principal != "*" && r.Principal != nodes+"*" {
+			names++
+		}
+	}
+	return ids + len(l.Passwords), names
+}
+
+func (l *List) checkRevocationLimits() string {
+	switch ids, names := l.RevocationUsage(); {
+	case ids > MaxRevokedIDs:
+		return fmt.Sprintf("the limit of %d passwords and revoked serial numbers is reached: use certificates, and revoke by name", MaxRevokedIDs)
+	case names > MaxRevokedNames:
+		return fmt.Sprintf("the limit of %d revoked names is reached: revoke a serial number, a listed pattern, * or node/*", MaxRevokedNames)
+	}
+	return ""
 }
 
 // BareName removes surrounding whitespace and a prefix such as "dns:" or "CN=" from a name.

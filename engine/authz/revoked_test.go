@@ -29,7 +29,8 @@ func TestRevocationMatching(t *testing.T) {
 		{Revoked{Principal: "ann", Serial: "a2"}, "ann", false},
 		{Revoked{Principal: "ann", Password: "0123456789ab"}, "ann", false},
 	} {
-		assert.Equal(t, c.want, c.entry.Covers(Credential{Principal: c.principal, Serial: "a1", Issued: 100}), "%+v", c)
+		_, revoked := NewIndex([]Revoked{c.entry}).Revokes(Credential{Principal: c.principal, Serial: "a1", Issued: 100})
+		assert.Equal(t, c.want, revoked, "%+v", c)
 	}
 }
 

@@ -19,16 +19,16 @@ type Operators interface {
 	// CertificatesRevoked is called when the access control list revokes certificates. It must return
 	// quickly.
 	CertificatesRevoked()
-	// WouldCutOff returns why these revocations would disconnect too many members, or "". If
-	// confirmed is set, they may disconnect a minority.
-	WouldCutOff(ctx context.Context, list *authz.List, confirmed bool) string
+	// CheckRevokedMembers rejects revocations that would disconnect members. If confirmed is set,
+	// they may disconnect a minority.
+	CheckRevokedMembers(ctx context.Context, list *authz.List, confirmed bool) *engine.Rejected
 }
 
 // noteACL caches the access control list, so that readers need not lock the replica.
 func (s *Server) noteACL(e *engine.Engine) {
 	list, version := e.ACL()
 	if known := s.acl.Load(); version != 0 && (known == nil || known.version != version) {
-		s.acl.Store(&knownACL{list, version, make(chan struct{})})
+		s.acl.Store(&knownACL{list, authz.NewIndex(list.Revoked), version, make(chan struct{})})
 		if known != nil {
 			close(known.replaced)
 		}
@@ -41,6 +41,7 @@ func (s *Server) noteACL(e *engine.Engine) {
 // knownACL is an access control list with its version.
 type knownACL struct {
 	authz.List
+	revoked authz.Index
 	version uint64
 	// replaced is closed when the node has a later list.
 	replaced chan struct{}
@@ -72,7 +73,7 @@ func (s *Server) Revoked(peer transport.Peer) string {
 	if list == nil {
 		return ""
 	}
-	by, revoked := list.Revokes(credentialOf(peer))
+	by, revoked := s.acl.Load().revoked.Revokes(credentialOf(peer))
 	next := "ask an operator for a new one"
 	if peer.Node != "" {
 		next = "give the node a new one, with `lockstepd certs renew`"
@@ -83,8 +84,8 @@ func (s *Server) Revoked(peer transport.Peer) string {
 	case by.Serial != "":
 		return fmt.Sprintf("the certificate of %q with the serial number %s is revoked: %s", peer.Principal, peer.Serial, next)
 	default:
-		return fmt.Sprintf("certificates of %q issued before %s are revoked: %s",
-			peer.Principal, time.Unix(by.Before, 0).UTC().Format(time.RFC3339), next)
+		return fmt.Sprintf("certificates of %q issued before %s are revoked: %s (this one is dated %s)",
+			peer.Principal, time.Unix(by.Before, 0).UTC().Format(time.RFC3339), next, peer.Issued.UTC().Format(time.RFC3339))
 	}
 }
 

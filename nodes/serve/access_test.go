@@ -15,7 +15,7 @@ import (
 // The leader does not answer a revoked client, and the node that relays for it may not know of the revocation.
 func TestRevokedCallerEnds(t *testing.T) {
 	s, peer := new(Server), transport.Peer{Principal: "p", Serial: "ab"}
-	s.acl.Store(&knownACL{List: authz.List{Revoked: []authz.Revoked{{Serial: "ab"}}}})
+	s.acl.Store(&knownACL{revoked: authz.NewIndex([]authz.Revoked{{Serial: "ab"}})})
 	c := s.newCaller(&conn{client: peer, relay: true}, piped{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})
 	assert.True(t, c.endIfRevoked())
 	assert.ErrorContains(t, c.out.Err(), "is revoked")

@@ -58,10 +58,7 @@ func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
 		return invalid("this would permanently revoke the credential that you are using (%q, issued at %s): "+
 			"switch to a new one, and revoke only those issued before it", q.Principal(), q.conn.client.Issued.UTC().Format(time.RFC3339))
 	}
-	if why := q.server.operators.WouldCutOff(q.ctx, added, c.AllowLockout); why != "" {
-		return &engine.Rejected{Reason: engine.ReasonLockout, Detail: why}
-	}
-	return nil
+	return q.server.operators.CheckRevokedMembers(q.ctx, added, c.AllowLockout)
 }
 
 func checkGetACL(f *lockstepv1.ClientFrame) string {
