@@ -158,8 +158,8 @@ const (
 	ReasonCrossShard Reason = "the locks cannot be taken together"
 	// ReasonSpread: the path is a spread namespace, which has no lock and no value.
 	ReasonSpread Reason = "no cluster owns the path"
-	// ReasonRoutes: the change of a federation's routes is not possible now.
-	ReasonRoutes Reason = "the routes cannot change"
+	// ReasonRoutes: the routes cannot change now, or the cluster was removed from its federation.
+	ReasonRoutes Reason = "federation check failed"
 	// ReasonAlreadyRun: the run ID has started before, or its attempt already has another outcome.
 	ReasonAlreadyRun Reason = "the run is already recorded"
 	// ReasonRunTooOld: the scheduled time is older than the job's history, so it may have run before.

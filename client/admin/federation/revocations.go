@@ -21,7 +21,8 @@ func (o *Operator) shareRevocations(ctx context.Context, s *Status, copied func(
 }
 
 // mergeRevocations gives each cluster the revocations of all, and the strictest limits of each
-// password. This only removes access, so it is safe in any direction. copied may be nil.
+// password. Active clusters ignore the limits of inactive ones, because a backup may predate an
+// extension. copied may be nil.
 func mergeRevocations(ctx context.Context, all []*cluster, copied func(Difference)) error {
 	// A revocation can add password tombstones, which the others receive in the next round.
 	for range maxRounds {
@@ -59,13 +60,14 @@ func mergeRevocations(ctx context.Context, all []*cluster, copied func(Differenc
 func (c *cluster) restrict(ctx context.Context, source *cluster, have, wanted *admin.Access) (part string, err error) {
 	missing := have.Missing(wanted.Revoked)
 	differing := slices.DeleteFunc(slices.Clone(wanted.Passwords), func(p admin.Password) bool {
-		return !slices.ContainsFunc(have.Passwords, func(own admin.Password) bool { return own.ID == p.ID && !reflect.DeepEqual(own, p) })
+		own, found := findPassword(have.Passwords, p.ID)
+		return !found || samePassword(own, p)
 	})
 	switch {
 	case len(missing) > 0:
 		part = "revocations"
 		err = c.admin.RevokeCredentials(ctx, missing, true /* allowLockout */)
-	case len(differing) > 0:
+	case len(differing) > 0 && (source.isActive() || !c.isActive()):
 		part = "passwords"
 		for _, p := range differing {
 			err = errors.Join(err, c.admin.CopyPassword(ctx, source.admin, p.ID))

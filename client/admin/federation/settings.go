@@ -63,7 +63,7 @@ func (s settings) differences(other settings) (parts []string) {
 	note("permissions", slices.Equal(s.access.Rules, other.access.Rules))
 	note("quotas", slices.Equal(s.access.Quotas, other.access.Quotas))
 	note("revocations", reflect.DeepEqual(s.access.Revoked, other.access.Revoked))
-	note("passwords", reflect.DeepEqual(s.access.Passwords, other.access.Passwords))
+	note("passwords", slices.EqualFunc(s.access.Passwords, other.access.Passwords, samePassword))
 	note("rules", slices.EqualFunc(s.rules, other.rules, sameRules))
 	return parts
 }
@@ -111,7 +111,12 @@ func (o *Operator) copyToAll(ctx context.Context, s *Status, opts SyncOptions) e
 	var failed error
 	for _, m := range s.Clusters {
 		if m.Err == nil && m.Name != opts.From {
-			failed = errors.Join(failed, o.clusters[m.Name].copySettings(ctx, sources[0], opts))
+			c := o.clusters[m.Name]
+			err := c.copySettings(ctx, sources[0], opts)
+			if err == nil {
+				err = c.checkPasswordsKnown(ctx, sources)
+			}
+			failed = errors.Join(failed, err)
 		}
 	}
 	return failed
@@ -133,6 +138,20 @@ func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*clust
 			source = other
 		}
 	}
+	// Passwords come from all clusters that are as trustworthy as the source.
+	trusted := slices.DeleteFunc(slices.Clone(all), func(other *cluster) bool {
+		return other != source && (other.isActive() != source.isActive() || len(other.table.Routes) == 0)
+	})
+	if err := c.checkPasswordsKnown(ctx, trusted); err != nil {
+		return err
+	}
+	if !source.isActive() { // the backups may differ in age
+		for _, other := range trusted {
+			if err := source.copyPasswords(ctx, other); err != nil {
+				return source.wrap(err)
+			}
+		}
+	}
 	if source == c {
 		return nil
 	}
@@ -152,6 +171,10 @@ func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOp
 	if err != nil {
 		return source.wrap(err)
 	}
+	have.access.Passwords = slices.DeleteFunc(have.access.Passwords, func(p admin.Password) bool {
+		_, shared := findPassword(wanted.access.Passwords, p.ID)
+		return !shared // see checkPasswordsKnown
+	})
 	parts := have.differences(wanted)
 	if len(parts) == 0 {
 		return nil
@@ -166,7 +189,7 @@ func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOp
 		err = c.admin.SetACL(ctx, list, have.access.Version, true /* allowLockout */)
 	}
 	if err == nil {
-		err = c.copyPasswords(ctx, source, have.access.Passwords, wanted.access.Passwords)
+		err = c.copyPasswords(ctx, source)
 	}
 	if err == nil {
 		err = c.copyRules(ctx, have.rules, wanted.rules)
@@ -177,27 +200,7 @@ func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOp
 	if opts.Copied != nil {
 		opts.Copied(Difference{Cluster: c.name, From: source.name, In: parts})
 	}
-	return mergeRevocations(ctx, []*cluster{source, c}, opts.Copied) // for the passwords that only c had
-}
-
-func (c *cluster) copyPasswords(ctx context.Context, source *cluster, have, wanted []admin.Password) error {
-	for _, p := range have {
-		if slices.ContainsFunc(wanted, func(other admin.Password) bool { return other.ID == p.ID }) {
-			continue
-		}
-		if _, err := c.admin.RevokePassword(ctx, p.ID); err != nil {
-			return err
-		}
-	}
-	for _, p := range wanted {
-		if slices.ContainsFunc(have, func(other admin.Password) bool { return reflect.DeepEqual(other, p) }) {
-			continue
-		}
-		if err := c.admin.CopyPassword(ctx, source.admin, p.ID); err != nil {
-			return err
-		}
-	}
-	return nil
+	return mergeRevocations(ctx, []*cluster{source, c}, opts.Copied) // for limits that were tightened meanwhile
 }
 
 // copyRules needs the rules in the order of their paths, because those of a lock depend on those of its namespace.

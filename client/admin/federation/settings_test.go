@@ -1,6 +1,8 @@
 package federation_test
 
 import (
+	"context"
+	"iter"
 	"testing"
 	"time"
 
@@ -38,16 +40,24 @@ func (b *bed) differences() []federation.Difference {
 	return all
 }
 
+func (b *bed) passwords(cluster string) []admin.Password {
+	now, err := admin.New(b.at(cluster)).Access(b.t.Context())
+	require.NoError(b.t, err)
+	return now.Passwords
+}
+
 func TestSyncCopiesSettings(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		id := b.configure("a", "/orders")
-		b.configure("b", "/other")
+		onlyInB := b.configure("b", "/other")
 		all := []string{"permissions", "quotas", "revocations", "passwords", "rules"}
 		require.Equal(t, []federation.Difference{{Cluster: "b", From: "a", In: all}, {Cluster: "c", From: "a", In: all}}, b.differences())
 		require.ErrorContains(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "c"}), "would let everybody do everything")
 
-		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}))
+		require.ErrorContains(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}), "missing in a ("+onlyInB)
+		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "b"}))
 		require.Empty(t, b.differences())
+		require.Len(t, b.passwords("c"), 2)
 		b.Move(t, "/orders", "b")
 
 		_, err := admin.New(b.at("b")).LimitPassword(t.Context(), id, func(l *admin.PasswordLimits) { l.Expires = time.Unix(1<<32, 0) })
@@ -129,5 +139,67 @@ func TestRevocationsOfRemovedAndRestoredClustersSurvive(t *testing.T) {
 		now, err := admin.New(b.at("a")).Access(ctx)
 		require.NoError(t, err)
 		require.Equal(t, want, now.Revoked)
+	})
+}
+
+func TestBackupDoesNotUndoAnExtension(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		ctx := t.Context()
+		_, p, err := admin.New(b.at("a")).IssuePassword(ctx, "ann", "", admin.PasswordLimits{Expires: time.Unix(1, 0)})
+		require.NoError(t, err)
+		require.NoError(t, b.Operator.Sync(ctx, federation.SyncOptions{From: "a"}))
+		backup := b.Clusters["b"].Backup()
+		for name := range b.Clusters {
+			p, err = admin.New(b.at(name)).LimitPassword(ctx, p.ID, func(l *admin.PasswordLimits) { l.Expires = time.Unix(1<<32, 0) })
+			require.NoError(t, err)
+		}
+		b.Clusters["b"].Restore(backup)
+		require.ErrorContains(t, b.sync("a"), "inactive")
+		b.Activate(t, "a", "b")
+		for name := range b.Clusters {
+			require.Equal(t, []admin.Password{p}, b.passwords(name), name)
+		}
+	})
+}
+
+func TestActivationRejectsUnknownPasswords(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.Clusters["b"].Restore(nil)
+		_, p, err := admin.New(b.at("b")).IssuePassword(t.Context(), "operator", "", admin.PasswordLimits{})
+		require.NoError(t, err)
+		require.ErrorContains(t, b.activate("a", "b"), p.ID)
+		tombstone := []admin.RevokedCertificate{{Password: p.ID}}
+		require.NoError(t, admin.New(b.at("a")).RevokeCredentials(t.Context(), tombstone, false /* allowLockout */))
+		b.Activate(t, "a", "b")
+		require.Empty(t, b.passwords("b"))
+	})
+}
+
+func TestOlderBackupDoesNotRevokeNewerPasswords(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		older, names := b.Clusters["a"].Backup(), []string{"a", "b", "c"}
+		_, p, err := admin.New(b.at("a")).IssuePassword(t.Context(), "ann", "", admin.PasswordLimits{})
+		require.NoError(t, err)
+		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}))
+		b.Clusters["a"].Restore(older)
+		b.Clusters["b"].Restore(b.Clusters["b"].Backup())
+		b.Clusters["c"].Restore(nil)
+		opts := federation.ActivateOptions{OldClusterStopped: true, Clusters: names}
+		for _, name := range names {
+			require.NoError(t, b.NewOperator(t, "a").Activate(t.Context(), name, opts))
+			require.Equal(t, []admin.Password{p}, b.passwords(name), name)
+		}
+	})
+}
+
+func TestRemovedClusterServesNoWatch(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		require.NoError(t, b.Operator.Remove(t.Context(), "b", "", federation.MoveOptions{}))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		next, stop := iter.Pull2(b.at("b").Watch(ctx, "/"))
+		defer stop()
+		_, err, _ := next()
+		require.ErrorContains(t, err, "cluster a owns the path")
 	})
 }

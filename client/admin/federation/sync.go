@@ -76,7 +76,8 @@ func (o *Operator) exchange(ctx context.Context, names ...string) error {
 
 // SyncOptions are the options of Sync.
 type SyncOptions struct {
-	// From, if set, names a cluster whose permissions, quotas, passwords and rules replace those of all others.
+	// From, if set, names a cluster whose permissions, quotas and rules replace those of all others.
+	// They also get its passwords. Passwords that it lacks are kept, and reported as an error.
 	// With or without it, all clusters get all revocations and the strictest limits of each password.
 	From string
 	// Copied, if not nil, is called for each difference that was removed.

@@ -93,7 +93,7 @@ deactivates a replaced cluster that has returned.
 
 Every cluster gets the revocations of all others, and the strictest limits of each password. With
 --from, all clusters also get that cluster's permissions, quotas, passwords and rules. Passwords
-that it lacks are revoked. To compare them first: lockstep acl --cluster NAME.`,
+that it lacks are kept and reported. To compare them first: lockstep acl --cluster NAME.`,
 		Example: `  lockstep routes sync
   lockstep routes sync --from a`,
 		Args: cli.ExactArgs(),

@@ -1,0 +1,84 @@
+package federation
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"lockstep/client/admin"
+	"lockstep/internal/prose"
+)
+
+func samePassword(a, b admin.Password) bool { return reflect.DeepEqual(a, b) }
+
+func findPassword(in []admin.Password, id string) (p admin.Password, found bool) {
+	if i := slices.IndexFunc(in, func(p admin.Password) bool { return p.ID == id }); i >= 0 {
+		return in[i], true
+	}
+	return admin.Password{}, false
+}
+
+// copyPasswords gives c the passwords of source. Limits only get stricter, except that those of an
+// active cluster replace those of a backup.
+func (c *cluster) copyPasswords(ctx context.Context, source *cluster) error {
+	have, err := readAccess(ctx, c.client)
+	if err != nil {
+		return err
+	}
+	wanted, err := readAccess(ctx, source.client)
+	if err != nil {
+		return source.wrap(err)
+	}
+	for _, p := range wanted.Passwords {
+		switch own, found := findPassword(have.Passwords, p.ID); {
+		case samePassword(own, p):
+		case found && source.isActive() && !c.isActive():
+			_, err = c.admin.LimitPassword(ctx, p.ID, func(limits *admin.PasswordLimits) {
+				if reflect.DeepEqual(*limits, own.PasswordLimits) { // otherwise an operator has just changed them
+					*limits = p.PasswordLimits
+				}
+			})
+		default:
+			err = c.admin.CopyPassword(ctx, source.admin, p.ID)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkPasswordsKnown returns an error if c has a password that none of the trusted clusters has.
+// Only the operator can decide what to do: it may be in use, or an intruder may have issued it
+// while c lacked a revocation.
+func (c *cluster) checkPasswordsKnown(ctx context.Context, trusted []*cluster) error {
+	have, err := readAccess(ctx, c.client)
+	if err != nil {
+		return c.wrap(err)
+	}
+	var known []admin.Password
+	var names, unknown []string
+	for _, other := range trusted {
+		list, err := readAccess(ctx, other.client)
+		if err != nil {
+			return other.wrap(err)
+		}
+		known, names = append(known, list.Passwords...), append(names, other.name)
+	}
+	for _, p := range have.Passwords {
+		if _, found := findPassword(known, p.ID); !found {
+			unknown = append(unknown, fmt.Sprintf("%s of %q", p.ID, p.Principal))
+		}
+	}
+	if len(unknown) == 0 {
+		return nil
+	}
+	keep := "lockstep passwords issue PRINCIPAL --file FILE"
+	if c.isActive() {
+		keep = "lockstep routes sync --from " + prose.ShellArg(c.name, "CLUSTER")
+	}
+	return reject("cluster %s has passwords that are missing in %s (%s): keep them with `%s`, or run `lockstep passwords revoke ID`",
+		c.name, strings.Join(names, ", "), strings.Join(unknown, ", "), keep)
+}
