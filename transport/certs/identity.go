@@ -30,6 +30,9 @@ func Identity(cert *x509.Certificate) (principal, node string, err error) {
 	return DefaultNaming().identify(cert, "" /* claimed */)
 }
 
+// Names returns the names in the process's own certificate, as naming rules spell them.
+func (c *Credentials) Names() []string { return namesOf(c.certificate.Leaf) }
+
 // Identify returns the principal of a peer whose certificates were verified and, if it is a node, its ID.
 func (c *Credentials) Identify(shown []*x509.Certificate) (principal, node string, err error) {
 	if len(shown) == 0 {

@@ -1,11 +1,13 @@
 package render
 
 import (
+	"cmp"
 	"io"
 	"strings"
 	"time"
 
 	"lockstep/internal/clientconfig"
+	"lockstep/internal/prose"
 )
 
 // Config is the output of `lockstep config`. It has no private keys, only the names of their files.
@@ -42,8 +44,10 @@ type Endpoints struct {
 
 // Certificate describes a client's certificate.
 type Certificate struct {
-	// Principal is the name of the client.
+	// Principal is the name of the client. If the certificate has several, Names is set instead,
+	// because only the nodes know which one they use.
 	Principal  string     `json:"principal,omitempty"`
+	Names      []string   `json:"names,omitempty"`
 	ValidUntil *time.Time `json:"valid_until,omitempty"`
 	// Warning says that the certificate expires soon.
 	Warning string `json:"warning,omitempty"`
@@ -108,7 +112,10 @@ func (p *page) connection(c Connection) {
 		return
 	}
 	p.printf("\nThe certificate belongs to %s and is valid until %s.\n",
-		c.Certificate.Principal, c.Certificate.ValidUntil.Format(time.RFC3339))
+		cmp.Or(c.Certificate.Principal, prose.Escape(strings.Join(c.Certificate.Names, " or "))), c.Certificate.ValidUntil.Format(time.RFC3339))
+	if len(c.Certificate.Names) > 0 {
+		p.WriteString("The nodes choose one of these names. To see your principal: lockstep acl -o json\n")
+	}
 	if c.Certificate.Warning != "" {
 		p.printf("Warning: %s. Ask the operator of the cluster for a new one.\n", c.Certificate.Warning)
 	}

@@ -37,6 +37,9 @@ func CheckCertificate(found *clientconfig.Found, now time.Time) (render.Certific
 	until := credentials.NotAfter.UTC()
 	what := fmt.Sprintf("your certificate %s (%s)", found.Cert.Value, credentials.Principal)
 	result := render.Certificate{Principal: credentials.Principal, ValidUntil: &until}
+	if names := credentials.Names(); len(names) > 1 {
+		result.Principal, result.Names = "", names
+	}
 	if credentials.Due(certreload.ExpiryWarning) {
 		result.Warning = strings.Join(diagnosis.Expiry(what, until, now), "")
 	}
