@@ -34,7 +34,7 @@ func TestOldRulesDoNotReadmitAStolenKey(t *testing.T) {
 	run(0, "load", file, "--yes")
 	assert.Contains(t, run(0), "REVOKED")
 
-	assert.Contains(t, run(64, "revoke", "anne", "--yes"), "no known credential matches")
+	assert.Contains(t, run(1, "revoke", "anne", "--yes"), "no known credential matches")
 	assert.Contains(t, run(64, "revoke", "*", "--yes"), "the credential that you are using")
 	assert.Contains(t, run(0, "revoke", "operator", "--dry-run"), "would close ")
 	c.Nodes[2].Kill(t)

@@ -16,8 +16,12 @@ import (
 // ErrRevocation is wrapped by the errors for a revocation that cannot match, or is ambiguous.
 var ErrRevocation = errors.New("nothing was revoked")
 
-// uniqueDigits is the length from which a misread serial number is unlikely to be another's.
-const uniqueDigits = 16
+const (
+	// uniqueDigits is the length from which a misread serial number is unlikely to be another's.
+	uniqueDigits = 16
+	// counterDigits is the length up to which it probably is another's, if the CA counts upward.
+	counterDigits = 4
+)
 
 var (
 	serialLabel = regexp.MustCompile(`^\s*serial([ _]?number)?\s*[=:]?`)
@@ -119,7 +123,8 @@ func (v Resolver) resolveSerial(r admin.RevokedCertificate) (all []admin.Revoked
 	typed, named := r.Serial, authz.Revoked{Principal: r.Principal}
 	var unseen []admin.RevokedCertificate
 	var otherOwner string
-	for i, serial := range parseSerial(typed) {
+	readings := parseSerial(typed)
+	for i, serial := range readings {
 		r.Serial = serial
 		seen := v.Find(r)
 		switch {
@@ -132,11 +137,11 @@ func (v Resolver) resolveSerial(r admin.RevokedCertificate) (all []admin.Revoked
 		}
 	}
 	switch {
-	case len(all) == 1:
+	case len(all) == 1 && (all[0].Serial == readings[0] || len(all[0].Serial) > counterDigits):
 		return all, true, nil
-	case len(all) > 1:
+	case len(all) > 0, otherOwner != "" && len(readings) > 1 && len(readings[1]) <= counterDigits:
 		return nil, false, fmt.Errorf("%w: the serial number %q may be hexadecimal or decimal: write 0x%s or 0x%s",
-			ErrRevocation, typed, all[0].Serial, all[1].Serial)
+			ErrRevocation, typed, readings[0], readings[1])
 	case otherOwner != "":
 		return nil, false, fmt.Errorf("%w: the serial number %q belongs to the principal %q, not to %q",
 			ErrRevocation, typed, otherOwner, r.Principal)
@@ -174,6 +179,22 @@ func (v Resolver) Postdated(r admin.RevokedCertificate) (all []admin.RevokedCert
 		}
 	}
 	return all
+}
+
+// Holders returns the principals that the revocations name, and that hold or wait for locks.
+func (v Resolver) Holders(revocations []admin.RevokedCertificate) (principals []string) {
+	for _, list := range v.Lists {
+		for _, usage := range list.Usage {
+			named := func(r admin.RevokedCertificate) bool {
+				return r.Principal == usage.Principal || matchesName(r, admin.Credential{Principal: usage.Principal})
+			}
+			if usage.Locks+usage.Waiters > 0 && slices.ContainsFunc(revocations, named) {
+				principals = append(principals, usage.Principal)
+			}
+		}
+	}
+	slices.Sort(principals)
+	return slices.Compact(principals)
 }
 
 // credentials returns the known certificates and passwords whose principals resemble r's.

@@ -69,3 +69,16 @@ func TestDoubtfulRevocationsDoNotSucceed(t *testing.T) {
 	}
 	assert.Equal(t, []admin.RevokedCertificate{{Principal: ann.Principal, Serial: ann.Serial}}, v.Postdated(early))
 }
+
+func TestUnseenSerialIsNotMistakenForADecimalOne(t *testing.T) {
+	for _, owner := range []string{"bob", "ann"} {
+		_, _, err := resolver(admin.Credential{Principal: owner, Serial: "10"}).Resolve(admin.RevokedCertificate{Principal: "bob", Serial: "16"})
+		assert.ErrorContains(t, err, "write 0x16 or 0x10")
+	}
+}
+
+func TestHoldersOfRevokedCredentials(t *testing.T) {
+	usage := []admin.Usage{{Principal: "ann", Waiters: 1}, {Principal: "andy"}, {Principal: "bob", Locks: 1}, {Principal: "ci", Locks: 1}}
+	v := Resolver{Lists: []*admin.Access{{Usage: usage}, {Usage: usage}}}
+	assert.Equal(t, []string{"ann", "ci"}, v.Holders([]admin.RevokedCertificate{byName("an*"), {Principal: "ci", Serial: "a1"}}))
+}

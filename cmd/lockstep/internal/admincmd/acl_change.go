@@ -69,7 +69,7 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 			for _, d := range r.connections(out) {
 				out.Notef("would close %v", d)
 			}
-			return errors.Join(render.WriteAccessChange(out.Stdout, *flags.format, result), planned, r.unmatched())
+			return errors.Join(render.WriteAccessChange(out.Stdout, *flags.format, result), planned, r.unmatched("would be"))
 		}
 		result.Disconnected, err = r.confirm(ctx, out)
 		return errors.Join(render.WriteAccessChange(out.Stdout, *flags.format, result), e.err(), err)
@@ -110,15 +110,17 @@ func (f *aclFlags) resolveRevocations(ctx context.Context, e *everywhere) (*revo
 // the others must not store it, because they would later pass it on.
 func applyChanges(ctx context.Context, r *revocation, changes []aclChange) (rejected bool) {
 	for _, losesMember := range []bool{true, false} {
-		if errors.Is(errors.Join(r.errs...), client.ReasonLockout) {
-			return true
-		}
 		r.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
 			if r.disconnectsMember(i) != losesMember {
 				return nil
 			}
 			return changes[i].apply(ctx, c)
 		})
+		for i, err := range r.errs {
+			if err != nil && r.disconnectsMember(i) {
+				return true
+			}
+		}
 	}
 	return false
 }

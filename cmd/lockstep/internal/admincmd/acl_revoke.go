@@ -16,6 +16,7 @@ import (
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/engine/authz"
+	"lockstep/internal/prose"
 )
 
 // confirmInterval is how often nodes are asked whether they have applied a revocation.
@@ -29,7 +30,9 @@ func revokeCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 are accepted. A * at the end of PRINCIPAL matches any suffix, as in rules. With --serial, it
 revokes only one certificate. A revocation cannot be undone: try it with --dry-run.
 
-The command lists the connections that were closed. Their sessions expire after their TTL.
+If your CA backdates certificates, replacements are rejected for that long, so prefer --serial.
+
+The command lists the connections that were closed. Sessions and leases expire after their TTL.
 
 node/n1 stands for the node n1, and node/* for all nodes. Without --before and --serial, the
 command then revokes all certificates that no member is using. So if a node's key was stolen, first
@@ -37,8 +40,8 @@ renew its certificate. Revoking a certificate that a member is using disconnects
 --yes. If nodes share a certificate, always use node/*. Clients do not check revocations, so a
 leaked node key also requires CA rotation.
 
-Exit codes: 0 all nodes of all clusters enforce the revocation; 64 it is invalid, or matches
-nothing known; 69 a node or a cluster has not confirmed it.`,
+Exit codes: 0 all nodes of all clusters enforce the revocation; 1 it is stored, but matches nothing
+known; 64 it is invalid, and not stored; 69 a node or a cluster has not confirmed it.`,
 		Example: `  lockstep acl revoke anns-laptop
   lockstepd certs client anns-laptop      # her new certificate
   lockstep acl revoke 'spiffe://example.org/ns/shop/*' --dry-run
@@ -228,12 +231,16 @@ func (r *revocation) confirm(ctx context.Context, out cli.Output) (closed []rend
 	if len(closed) == 0 && len(nodes) > 0 {
 		out.Notef("no matching connection was open on %s.", strings.Join(nodes, ", "))
 	}
-	return closed, errors.Join(errors.Join(errs...), r.checkComplete(ctx), r.unmatched())
+	for _, principal := range r.resolver.Holders(r.entries) {
+		out.Notef("%s still has locks or queued requests, which may yet be granted: see lockstep sessions. "+
+			"lockstep acl remove ends its waits, and lockstep release --force its locks.", prose.Escape(principal))
+	}
+	return closed, errors.Join(errors.Join(errs...), r.checkComplete(ctx), r.unmatched("is"))
 }
 
 // unmatched returns an error if a revocation matches nothing known. It is stored all the same,
 // because a stolen key may not have been used yet.
-func (r *revocation) unmatched() error {
+func (r *revocation) unmatched(verb string) error {
 	if len(r.unknown) == 0 {
 		return nil
 	}
@@ -242,8 +249,8 @@ func (r *revocation) unmatched() error {
 		names = append(names, render.Credentials(entry))
 	}
 	failure := &cli.Error{
-		Text: "this may stop no client, because no known credential matches: " + strings.Join(names, "; "),
-		Code: cli.ExitUsage,
+		Text: "the revocation " + verb + " stored, but no known credential matches: " + strings.Join(names, "; "),
+		Code: cli.ExitFailure,
 		Hint: "compare the spelling and case with lockstep sessions and lockstep passwords; " +
 			"if they are right, the revocation applies when the credential is first used",
 	}

@@ -25,6 +25,8 @@ type everywhere struct {
 	// errs has the error of each cluster. A cluster with an error takes no further step.
 	errs    []error
 	timeout time.Duration
+	// mustRerun is set for a change that a sync may undo instead of finishing.
+	mustRerun bool
 }
 
 // changeEverywhere connects, and calls change.
@@ -70,8 +72,12 @@ func (e *everywhere) err() error {
 	if len(done) == 0 || len(failed) == 0 {
 		return errors.Join(e.errs...)
 	}
-	return fmt.Errorf("the change is made in %s, but NOT IN %s; to finish it later, run it again, or `lockstep routes sync --from %s`\n%w",
-		strings.Join(done, ", "), strings.Join(failed, ", "), prose.ShellArg(done[0], "CLUSTER"), errors.Join(e.errs...))
+	advice := "run it again"
+	if !e.mustRerun {
+		advice += ", or `lockstep routes sync --from " + prose.ShellArg(done[0], "CLUSTER") + "`"
+	}
+	return fmt.Errorf("the change is made in %s, but NOT IN %s; to finish it later, %s\n%w",
+		strings.Join(done, ", "), strings.Join(failed, ", "), advice, errors.Join(e.errs...))
 }
 
 // readLists returns the ACL of each cluster, or nil for one that has failed.
@@ -93,6 +99,11 @@ func (e *everywhere) checkComplete(ctx context.Context) error {
 		tables[i], _, err = admin.New(c).Routes(ctx)
 		return err
 	})
+	return checkAllListed(tables)
+}
+
+// checkAllListed returns an error unless the tables come from all current clusters that they list.
+func checkAllListed(tables []*routes.Table) error {
 	if slices.Contains(tables, nil) {
 		return nil // there is no federation, or e.err names the cluster
 	}

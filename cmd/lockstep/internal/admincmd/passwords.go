@@ -100,7 +100,12 @@ never loosens the limits, and a revoked password stays revoked. To generate such
 			if err != nil {
 				return err
 			}
-			copyPassword(ctx, e, source, p.ID)
+			e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
+				if i == source {
+					return nil
+				}
+				return admin.New(c).CopyPassword(ctx, operator, p.ID)
+			})
 			result := render.NewPassword(p, time.Now())
 			result.Text = text
 			if cli.IsTerminal(out.Stderr) {
@@ -136,19 +141,18 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 		if err != nil {
 			return err
 		}
-		copyPassword(cmd.Context(), e, source, imported.ID)
+		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
+			switch {
+			case i == source:
+			case hasPassword(id)(lists[i]): // the source may be a restored cluster, with outdated limits
+				_, err = admin.New(c).ImportPassword(ctx, text, p.Principal, p.Note, p.PasswordLimits)
+			default:
+				err = admin.New(c).CopyPassword(ctx, operator, id)
+			}
+			return err
+		})
 		adviseOnPassword(out, imported, list)
 		return errors.Join(render.WritePassword(out.Stdout, format, render.NewPassword(imported, time.Now())), e.err())
-	})
-}
-
-// copyPassword gives the other clusters a password of the one with the index source.
-func copyPassword(ctx context.Context, e *everywhere, source int, id string) {
-	e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
-		if i == source {
-			return nil
-		}
-		return admin.New(c).CopyPassword(ctx, admin.New(e.clusters[source]), id)
 	})
 }
 
@@ -189,6 +193,7 @@ What a caller may do, and how much, depends on its principal: see "lockstep acl 
 		}
 		id := passwordID(args[0])
 		return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+			e.mustRerun = true // a sync keeps the stricter limits
 			has, results := hasPassword(id), make([]admin.Password, len(lists))
 			e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
 				if has(lists[i]) || !slices.ContainsFunc(lists, has) { // if none has it, the clusters report that

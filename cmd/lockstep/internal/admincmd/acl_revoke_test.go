@@ -1,0 +1,36 @@
+package admincmd
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/api/routes"
+	"lockstep/client/admin"
+)
+
+func TestRevocationMustReachAllCurrentClusters(t *testing.T) {
+	a, b, newB := routes.Cluster{Name: "a", Epoch: 1}, routes.Cluster{Name: "b", Epoch: 1}, routes.Cluster{Name: "b", Epoch: 2}
+	active := func(name string, known ...routes.Cluster) *routes.Table {
+		return &routes.Table{Cluster: name, Confirmed: true, Clusters: known}
+	}
+	check := func(tables ...*routes.Table) error { return checkAllListed(tables) }
+	assert.NoError(t, check(active("a", a, b), active("b", a, b)))
+	assert.NoError(t, check(active("a", a, routes.Cluster{Name: "removed", Stage: 2})))
+	assert.ErrorContains(t, check(active("a", a, b)), "missed cluster b")
+	assert.ErrorContains(t, check(active("a", a, newB), active("b", a, b)), "missed cluster b")
+	assert.ErrorContains(t, check(&routes.Table{Cluster: "a", Clusters: routes.Clusters{a}}), "only inactive")
+}
+
+func TestCertificateReplacedWithinASecondIsRevoked(t *testing.T) {
+	issued := time.Unix(100, 0)
+	r := revocation{seen: [][]admin.NodeCredentials{{{Credentials: []admin.Credential{
+		{Principal: "node/n1", Serial: "a1", Issued: issued},
+		{Principal: "node/n1", Serial: "a2", Issued: issued},
+		{Principal: "node/n1", Serial: "a2", Issued: issued, Own: true},
+		{Principal: "node/n2", Serial: "b1", Issued: issued}, // n2 has not responded
+	}}}}}
+	r.addReplaced()
+	assert.Equal(t, []admin.RevokedCertificate{{Principal: "node/n1", Serial: "a1"}}, r.entries)
+}
