@@ -2,6 +2,8 @@ package nodes_test
 
 import (
 	"context"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,10 +31,43 @@ func TestSearchOfTheHistoryCostsWorkAndNotWaiting(t *testing.T) {
 		var took time.Duration
 		for range 20 { // uses up the burst
 			began := c.Clocks().Mono.Now()
-			history := &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/victim"}}
-			require.NotNil(t, victim.ops.Must(&lockstepv1.ClientFrame{Body: history}).GetHistory())
+			require.NotNil(t, victim.ops.Must(historyFrame(&lockstepv1.ListHistory{Prefix: "/victim"})).GetHistory())
 			took = c.Clocks().Mono.Since(began)
 		}
 		assert.InDelta(t, 0.6, took.Seconds(), 0.05, "three nodes work for 10 ms each, and the share is a twentieth")
+	})
+}
+
+// endlessAudit is an audit log whose searches use all the time that they get.
+type endlessAudit struct {
+	nodestest.Notes
+	worked atomic.Int64
+}
+
+func (a *endlessAudit) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
+	limit := time.Second
+	if q.Timeout > 0 {
+		limit = min(limit, q.Timeout)
+	}
+	a.worked.Add(int64(limit))
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	<-ctx.Done()
+	return audit.Found{Next: q.Start()}, nil
+}
+
+func historyFrame(m *lockstepv1.ListHistory) *lockstepv1.ClientFrame {
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: m}}
+}
+
+func TestLongHistorySearchesStayWithinTheShare(t *testing.T) {
+	log := new(endlessAudit)
+	inCluster(t, nodestest.Config{Audit: log}, func(t *testing.T, c *nodestest.Cluster) {
+		_, victim := governed(t, c)
+		began := c.Clocks().Mono.Now()
+		for _, wait := range slices.Repeat([]time.Duration{-1, 0, 1, time.Hour}, 10) {
+			require.NotNil(t, victim.ops.Must(historyFrame(&lockstepv1.ListHistory{Prefix: "/victim", WaitNs: int64(wait)})).GetHistory())
+		}
+		assert.Less(t, time.Duration(log.worked.Load())/3, c.Clocks().Mono.Since(began)/15, "the work of each node")
 	})
 }

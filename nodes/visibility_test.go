@@ -32,6 +32,7 @@ func (*plantedAudit) Search(ctx context.Context, q audit.Query) (audit.Found, er
 		{Action: audit.Rejected, Path: "/mine/1", Host: "private-address:1", Address: "private-address:1"},
 		{Action: audit.PermissionsSet, Path: "/", Reason: "+ private-rule may read at /"},
 		{Action: audit.ConnectionRejected, Reason: "the password private-serial has expired"},
+		{Action: audit.Gap, Of: audit.Use, Principal: "hidden-principal", Lost: 7, After: &audit.Position{Epoch: 1, Index: 2}},
 	} {
 		r.Time, r.Position = time.Unix(1000, 0), audit.Position{Epoch: 1, Index: uint64(i + 1)}
 		text = audit.AppendLine(text, &r)
@@ -56,6 +57,19 @@ func TestNoRequestRevealsPlantedNames(t *testing.T) {
 			"list_sessions": "private-address", "list_history": "private-serial", "get_acl": "private-rule",
 		} {
 			assert.Contains(t, all[name], planted, "%s as an operator", name)
+		}
+	})
+}
+
+func TestHistoryGapsDoNotConfirmAGuessedPrincipal(t *testing.T) {
+	inCluster(t, nodestest.Config{Audit: new(plantedAudit)}, func(t *testing.T, c *nodestest.Cluster) {
+		plantNames(t, c)
+		for reader, difference := range map[string]int{"tenant": 0, "auditor": 1} {
+			caller := admit(t, c, c.Leader(), reader)
+			gaps := func(guess string) int {
+				return len(caller.must(historyFrame(&lockstepv1.ListHistory{Prefix: "/mine", Principal: guess})).GetHistory().GetMissing())
+			}
+			assert.Equal(t, difference, gaps("hidden-principal")-gaps("other"), reader)
 		}
 	})
 }

@@ -170,6 +170,7 @@ type Found struct {
 	// Next is set if there may be older records: continue before it.
 	Next Position
 	// Missing lists what is missing in the part of the log that was searched, oldest first.
+	// It includes the gaps of all principals, whichever the query selects.
 	Missing []Span
 }
 

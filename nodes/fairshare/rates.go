@@ -16,10 +16,11 @@ const (
 	workShare = 20
 	// workBurst is the CPU time that an idle principal may use without waiting.
 	workBurst = 200 * time.Millisecond
-	// smallWork is the CPU time up to which a response is free. maxChargedWork is the highest charge for one answer, because
-	// the process may have been stopped meanwhile.
-	smallWork      = 100 * time.Microsecond
-	maxChargedWork = 100 * time.Millisecond
+	// smallWork is the CPU time up to which a response is free.
+	smallWork = 100 * time.Microsecond
+	// MaxChargedWork is the highest single charge, because the process may have been stopped meanwhile.
+	// Longer work must be split.
+	MaxChargedWork = 100 * time.Millisecond
 	// maxEstimate is the highest advance charge for a response. A page of a listing takes less. A search of the history
 	// can take much longer, but says nothing about the next reads.
 	maxEstimate = 2 * time.Millisecond
@@ -88,7 +89,7 @@ func (a *Account) SettleWork(took, counted time.Duration, now time.Time) {
 	if took <= smallWork {
 		took = 0
 	}
-	took = min(took, maxChargedWork)
+	took = min(took, MaxChargedWork)
 	usual := a.usual.Load()
 	a.usual.Store(max(int64(min(took, maxEstimate)), usual-usual/8))
 	a.worked.Take(workLimit, (took - counted).Seconds(), now)

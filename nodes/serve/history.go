@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/audit"
@@ -59,10 +61,16 @@ func listHistory(q *request) {
 		return
 	}
 	defer q.conn.account.Add(fairshare.Searches, -1)
-	m := q.frame.GetListHistory()
+	m, wait := proto.CloneOf(q.frame.GetListHistory()), historyTimeout
+	if m.GetWaitNs() > 0 {
+		wait = min(wait, time.Duration(m.GetWaitNs()))
+	}
+	if !q.operator() { // a longer page would be partly free; each node searches for half of the wait
+		m.WaitNs = int64(min(max(wait, time.Millisecond), 2*fairshare.MaxChargedWork))
+	}
 	query, _ := audit.FromRequest(m) // checkHistory has seen its error
-	q.searched = q.server.searchAll(q.ctx, m, query, func(found *lockstepv1.History) {
-		q.visibility().filterHistory(found)
+	q.searched = q.server.searchAll(q.ctx, m, query, wait, func(found *lockstepv1.History) {
+		q.visibility().filterHistory(found, &query)
 		q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_History{History: found}})
 	})
 }
@@ -85,11 +93,11 @@ type searchResult struct {
 	work    time.Duration
 }
 
-// searchAll searches the audit logs of all nodes. It calls answer once, by the client's deadline. It returns only when all nodes
+// searchAll searches the audit logs of all nodes. It calls response once, within wait. It returns only when all nodes
 // have finished or timed out, even if the client is gone. Otherwise clients that do not wait could overload the other nodes.
 // It returns how long the nodes have worked, without the time spent waiting for the network or for a node that is down.
 func (s *Server) searchAll(
-	ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, response func(*lockstepv1.History),
+	ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, wait time.Duration, response func(*lockstepv1.History),
 ) (work time.Duration) {
 	nodes := s.nodes()
 	responses := make(chan searchResult, len(nodes)+1)
@@ -115,10 +123,6 @@ func (s *Server) searchAll(
 	own.work = s.clocks.Mono.Since(began)
 	responses <- own
 
-	wait := historyTimeout
-	if m.GetWaitNs() > 0 {
-		wait = min(wait, time.Duration(m.GetWaitNs()))
-	}
 	early, last := s.clocks.Mono.NewTimer(wait), s.clocks.Mono.NewTimer(historyTimeout)
 	defer early.Stop()
 	defer last.Stop()

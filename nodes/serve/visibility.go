@@ -2,6 +2,7 @@ package serve
 
 import (
 	"bytes"
+	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine/authz"
@@ -44,8 +45,14 @@ func (v visibility) filterStatus(st *lockstepv1.Status) {
 	}
 }
 
-func (v visibility) filterHistory(history *lockstepv1.History) {
-	if !v.totals {
+// filterHistory selects gaps by principal only if the caller may see whose they are. Otherwise it
+// could find that out by searching for one name after another.
+func (v visibility) filterHistory(history *lockstepv1.History, query *audit.Query) {
+	if v.totals {
+		history.Missing = slices.DeleteFunc(history.GetMissing(), func(gap *lockstepv1.HistoryGap) bool {
+			return !query.Concerns(audit.Action(gap.GetOf()), gap.GetPrincipal())
+		})
+	} else {
 		for _, gap := range history.GetMissing() {
 			gap.Principal, gap.Lost = "", 0
 		}
