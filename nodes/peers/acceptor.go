@@ -14,6 +14,10 @@ import (
 // the node more than the client.
 var shortStreamLimit = ratelimit.Limit{PerSecond: 20, Burst: 200}
 
+// Once a connection has used freeShortStreams of its burst, each stream also counts as streamOverhead
+// bytes for its principal, like a canceled HTTP request. Otherwise reconnecting would avoid the limit.
+const freeShortStreams, streamOverhead = 20, 4 << 10
+
 // acceptor serves the streams of a connection side by side. While MaxStreams streams are open it accepts no more, and the
 // transport's own limit then blocks the opener.
 type acceptor struct {
@@ -63,7 +67,11 @@ func (a *acceptor) next() bool {
 	}
 	in := &Inbound{Conn: a.conn, Stream: stream, Peer: a.conn.Peer(), Account: a.account, Writers: &a.writers}
 	if a.account != nil {
-		a.pause(ctx, a.shortStreams.Take(shortStreamLimit, 0, clock.Now()))
+		a.pause(ctx, a.chargeStream(clock.Now()))
+		if ctx.Err() != nil {
+			stream.Reset()
+			return false
+		}
 		if err := a.account.Take(fairshare.Streams, 1); err != nil {
 			a.rejectFull(in, err) // before the next one, so that rejections do not pile up
 			<-a.slots
@@ -77,6 +85,15 @@ func (a *acceptor) next() bool {
 		in.follow(&a.readers, func() { a.release(in, began) })
 	})
 	return true
+}
+
+// chargeStream returns how long a client's new stream has to wait.
+func (a *acceptor) chargeStream(now time.Time) time.Duration {
+	left := a.shortStreams.Tokens(shortStreamLimit, now)
+	if left >= shortStreamLimit.Burst-freeShortStreams {
+		return 0
+	}
+	return max(shortStreamLimit.TimeFor(-left), a.account.ChargeOverhead(streamOverhead, now))
 }
 
 // release gives back what a stream has used.

@@ -53,3 +53,26 @@ func TestKeyOfAFormerMemberGetsFewStreamsAndLittleTime(t *testing.T) {
 		})
 	}
 }
+
+func TestReconnectingDoesNotAvoidTheShortStreamLimit(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		account := w.node("a").shares.Enter("u")
+		defer account.Leave()
+		debt := account.ChargeOverhead(16<<20, mono.Now()) // from earlier connections
+		hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version})
+		require.NoError(t, err)
+		began, conn := mono.Now(), w.dialRaw("x", simnet.AsClient("u"), "a")
+		cancelStreams := func(n int) {
+			for range n {
+				_, stream, err := greetRaw(t, conn, transport.PurposeOps, hello)
+				require.NoError(t, err)
+				stream.Reset()
+				w.settle(time.Millisecond)
+			}
+		}
+		cancelStreams(10)
+		require.Less(t, mono.Since(began), time.Second, "ordinary clients of the principal do not wait")
+		cancelStreams(30)
+		require.GreaterOrEqual(t, mono.Since(began), debt)
+	})
+}
