@@ -9,7 +9,7 @@ import (
 	"lockstep/transport/certs"
 )
 
-// anonymousCredit is the input that a throttled request has paid for.
+// anonymousCredit is the input that each unit of authn.Cost pays for.
 const anonymousCredit = 2 << 10
 
 // respondAnonymous responds to a request without valid credentials. It keeps the connection open if
@@ -21,9 +21,12 @@ func respondAnonymous(w http.ResponseWriter, r *http.Request, cost authn.Cost, w
 		if !reusable {
 			cost = max(cost, authn.CostReconnect)
 		}
+		if r.ProtoMajor == 1 { // otherwise the proxy's previous user would pay for large headers
+			cost = max(cost, authn.Cost(cc.spent.Load()/anonymousCredit)+1)
+		}
 		withinBudget := cc.Throttle(r.Context(), cost)
 		if withinBudget && reusable {
-			cc.spent.Add(-min(max(cc.spent.Load(), 0), anonymousCredit))
+			cc.spent.Add(-min(max(cc.spent.Load(), 0), int64(cost)*anonymousCredit))
 		} else {
 			cc.closeOrCharge(w, r)
 		}

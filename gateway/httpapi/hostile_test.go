@@ -161,6 +161,19 @@ func TestAnonymousRequestsCostAProxyNoHandshakes(t *testing.T) {
 	})
 }
 
+func TestAnonymousHeadersAreNotChargedToAProxysUser(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		good := b.user("a", "n1")
+		good.Transport.(*http.Transport).MaxConnsPerHost = 1
+		good.want("200", "Cluster/GetStatus", "{}")
+		began := clock.Now()
+		for range 1000 {
+			good.with("Authorization", strings.Repeat("x", 15<<10)).want("401 unauthenticated", "Cluster/GetStatus", "{}")
+		}
+		require.Zero(t, clock.Since(began), "the principal's budget has paused the connection")
+	})
+}
+
 // A load balancer chooses another node only for a new connection.
 func TestNodeWithoutALeaderClosesTheConnection(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
