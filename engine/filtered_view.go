@@ -288,11 +288,11 @@ func (s *FilteredView) Links(links []Link) bool {
 // RulesOf is like View.RulesOf. The rules for all namespaces can be seen by everybody.
 func (s *FilteredView) RulesOf(path string) (r Rules, at string) { return s.view.RulesOf(path) }
 
-// AllRules is like View.AllRules.
+// AllRules is like View.AllRules. It includes the rules above readable locks, which RulesOf also returns.
 func (s *FilteredView) AllRules() iter.Seq2[string, Rules] {
 	return func(yield func(string, Rules) bool) {
 		for path, r := range s.view.AllRules() {
-			if (path == everything || s.Reads(path)) && !yield(path, r) {
+			if (path == everything || s.ReadsAnyBelow(path)) && !yield(path, r) {
 				return
 			}
 		}

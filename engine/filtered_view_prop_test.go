@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -104,8 +105,11 @@ func compareFilteredView(t *rapid.T, view *View, list authz.List, principal stri
 	for id, record := range view.sessions.All() {
 		require.Equal(t, counted[id], filtered.usageOf(record, new(map[SessionID]usage)), "session %d", id)
 	}
-	for path := range filtered.AllRules() {
-		require.True(t, path == "/" || may(path))
+	listedRules := maps.Collect(filtered.AllRules())
+	for path := range view.AllRules() {
+		readsBelow := slices.ContainsFunc(list.Rules, func(r authz.Rule) bool { return strings.HasPrefix(r.Path, path+"/") && may(r.Path) })
+		_, listed := listedRules[path]
+		require.Equal(t, path == "/" || may(path) || readsBelow, listed, path)
 	}
 	for _, path := range propPaths {
 		if !may(path) {
