@@ -50,7 +50,7 @@ func caAdd(stdout io.Writer, dir *string) *cobra.Command {
 		Use:   "add",
 		Short: "Create the next CA, which issues no certificates yet",
 		Long: `Creates the next CA of the same cluster. From now on, all folders that "lockstepd certs"
-writes contain both CAs. The command does nothing if a rotation is in progress. It does not
+writes contain both CAs. The command does nothing if the next CA already exists. It does not
 need the old CA key.`,
 		Example: "  lockstepd certs ca add --dir pki",
 		Args:    noArgs,

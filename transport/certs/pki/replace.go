@@ -20,7 +20,7 @@ import (
 
 const otherKeys = "ca-key-*.pem"
 
-// ErrCA is returned for a CA that does not exist or cannot be dropped.
+// ErrCA is returned for a CA that does not exist or cannot be added or dropped.
 var ErrCA = errors.New("certificate authority")
 
 // State is the role of a CA.
@@ -90,13 +90,17 @@ func list(dir string, bundle []*x509.Certificate, issuing int) []Listed {
 }
 
 // Add creates the next CA of the same cluster in dir, which needs to contain only CAFile. It does
-// nothing during a rotation, unless the newest key is lost. The new CA issues no certificates before Use.
+// nothing if that CA exists, unless its key is lost. The new CA issues no certificates before Use.
 func Add(dir string, validity certs.Validity) (added bool, err error) {
 	bundle, issuing, err := readCAs(dir)
 	if err != nil {
 		return false, err
 	}
 	newest := len(bundle) - 1
+	if newest > 0 && issuing == newest { // the remaining steps would succeed without replacing the issuing CA
+		return false, fmt.Errorf("%w: the rotation to %s is unfinished: complete it with `lockstepd certs ca drop` before you replace that CA",
+			ErrCA, certs.CAID(bundle[newest]))
+	}
 	if newest > 0 && list(dir, bundle, issuing)[newest].State != KeyMissing {
 		return false, nil
 	}

@@ -80,6 +80,8 @@ func TestReplaceCA(t *testing.T) {
 	require.NoError(t, Use(dir, ""))
 	all, second := states(t, dir)
 	assert.Equal(t, []State{Former, Issuing}, all)
+	_, err = Add(dir, validity())
+	require.ErrorIs(t, err, ErrCA, "a second rotation must not appear to succeed")
 	require.NoError(t, Use(dir, first), "one step back")
 	_, issuing = states(t, dir)
 	assert.Equal(t, first, issuing)
