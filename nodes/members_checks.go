@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"lockstep/engine"
+	"lockstep/internal/prose"
 	"lockstep/nodes/group/raftwire"
 )
 
@@ -30,8 +31,8 @@ func noMember(r *raftwire.Raft, node string) error {
 // is malformed, or if another member has the address. Only a node that takes the place of old
 // may have its address.
 func checkPlacement(r *raftwire.Raft, node, address, old string) (m raftwire.Server, found bool, err error) {
-	if node == "" || len(node) > engine.MaxNodeBytes {
-		return m, false, fmt.Errorf("nodes: invalid node name %q: use 1 to %d bytes", node, engine.MaxNodeBytes)
+	if prose.ShellArg(node, "") == "" || len(node) > engine.MaxNodeBytes { // member names appear in suggested commands
+		return m, false, fmt.Errorf("nodes: invalid node name %q: use 1 to %d letters, digits and dashes", node, engine.MaxNodeBytes)
 	}
 	if err := raftwire.CheckAddress(address); err != nil {
 		return m, false, err

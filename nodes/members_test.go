@@ -89,6 +89,7 @@ func TestMembersThatCannotBeAdded(t *testing.T) {
 			"mark in the address ": {"n4", "n+4:1", "use host:port, without # and +"},
 			"no port":              {"n4", "n4", "use host:port"},
 			"no name":              {"", "n4:1", "invalid node name"},
+			"shell syntax":         {"n4;id", "n4:1", "invalid node name"},
 		} {
 			problem := caller.Must(changeMember(lockstepv1.ChangeMember_CHANGE_ADD, rejected.node, rejected.address)).GetProblem()
 			assert.Equal(t, lockstepv1.Code_CODE_MEMBERSHIP, problem.GetCode(), name)

@@ -49,7 +49,7 @@ var rules = []rule{
 	{"transport/certs/pki", []string{"internal/configfile", "transport/certs"}, "it keeps certificates in files"},
 
 	{"nodes", []string{
-		"api/...", "engine/...", "internal/diagnosis", "internal/testprobe", "nodes/...", "transport/...",
+		"api/...", "engine/...", "internal/prose", "internal/diagnosis", "internal/testprobe", "nodes/...", "transport/...",
 	}, "a server needs no client, and nothing imports a command"},
 	{"nodes/audit", []string{
 		"api/...", "engine/...", "internal/ratelimit", "nodes/fairshare", "nodes/group/replica",
