@@ -78,11 +78,15 @@ const (
 	safeInside  = safeAtStart + "-+@="
 )
 
+// terraformLock ends the path of a Terraform lock. Inside a word, "#" starts no comment. At worst,
+// zsh with extendedglob rejects the command.
+const terraformLock = "/#state"
+
 // ShellArg returns s for use as an argument in a suggested command, or the placeholder, such as
 // "PATH", if a shell or a flag parser could interpret s. It never quotes, because the reader's shell
 // is unknown and no quoting works in all of them.
 func ShellArg(s, placeholder string) string {
-	if s == "" || !strings.Contains(safeAtStart, s[:1]) || strings.Trim(s, safeInside) != "" {
+	if s == "" || !strings.Contains(safeAtStart, s[:1]) || strings.Trim(strings.TrimSuffix(s, terraformLock), safeInside) != "" {
 		return placeholder
 	}
 	return s

@@ -23,10 +23,10 @@ func TestText(t *testing.T) {
 }
 
 func TestShellArg(t *testing.T) {
-	for _, s := range []string{"/orders/eu-1", "n1.example.com:7411", "ann@example.com", "./data", "2030-01-01T00:00:00+01:00"} {
+	for _, s := range []string{"/orders/eu-1", "n1.example.com:7411", "ann@example.com", "./data", "/prod/#state", "2030-01-01T00:00:00+01:00"} {
 		assert.Equal(t, s, prose.ShellArg(s, "ARG"))
 	}
-	for _, s := range []string{"", "-rf", "--force", "@args", "=ls", "+x", "/a\xff"} {
+	for _, s := range []string{"", "-rf", "--force", "@args", "=ls", "+x", "#state", "/a;b/#state", "/a\xff"} {
 		assert.Equal(t, "ARG", prose.ShellArg(s, "ARG"), "%q", s)
 	}
 	for _, r := range " \t\r\n\x00\x1b!\"#$%&'()*,;<>?[\\]^`{|}~\u2019\u02ba\u202e" {

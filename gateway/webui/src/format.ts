@@ -18,7 +18,7 @@ export function escape(text: string): string {
 
 /** shellArg returns the text if it is literal in every shell, and otherwise the placeholder. It matches prose.ShellArg in Go. */
 function shellArg(text: string, placeholder: string): string {
-  return /^[\w/.:][\w/.:+@=-]*$/.test(text) ? text : placeholder;
+  return /^[\w/.:][\w/.:+@=-]*(\/#state)?$/.test(text) ? text : placeholder;
 }
 
 /** command returns a command line. The path can come from an address that a stranger has sent, so it must not become a flag. */
