@@ -26,6 +26,7 @@ func (q *request) translate() (c engine.Command, violation string) {
 		c.Cluster = q.server.id.Cluster
 	case *engine.ActivateCluster:
 		c.Token = engine.TokenAt(q.server.clocks.Wall())
+		violation = checkTokenBound(c)
 	case *engine.ChangeKeys:
 		c.SecretHash, c.Principal = q.keysHash(), q.Principal()
 		q.polls = q.frame.GetChangeKeys().GetPolls()

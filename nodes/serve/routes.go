@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -114,6 +115,20 @@ func pageOfValues(view *engine.View, r routes.Range, after engine.RecordKey) *lo
 		out.Page = append(out.Page, copied)
 	}
 	return out
+}
+
+// maxTokenLead is how far token counters may run ahead because of clock skew: one minute.
+const maxTokenLead = 60 * engine.TokensPerEpoch
+
+// checkTokenBound rejects a replacement that has no upper bound for its predecessor's tokens. The
+// clock is not one after a high form.first-token or --above-token, which spreads to all clusters.
+func checkTokenBound(c *engine.ActivateCluster) string {
+	if !c.OldClusterStopped || c.Table.Highest() <= max(uint64(c.Token), c.Table.Self().Epoch)+maxTokenLead {
+		return ""
+	}
+	return fmt.Sprintf("the federation's tokens are ahead of this cluster's clock, so new tokens could be too low: correct the clock, or "+
+		"restore this cluster with an --above-token that exceeds %d and every token that a resource has seen (if it is empty, back it up first)",
+		c.Table.Highest())
 }
 
 // transferRange proposes a TransferRange if its range is idle, and has the values that the target has.

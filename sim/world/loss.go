@@ -17,6 +17,7 @@ const (
 	// backupEvery is the number of entries between two backups of a federation's cluster. Each change of its table makes one, too.
 	backupEvery = 16
 	// epochsApart lets a second pass on all clocks between two epochs, as guarantees 20 and 23 demand.
+	// It covers the simulated clock errors, and the second that a real restore waits.
 	epochsApart = 3 * time.Second
 )
 
