@@ -39,6 +39,7 @@ func TestCommandsInAFederation(t *testing.T) {
 		{"settings", settingsReachAllClusters},
 		{"outage", silentClusterIsNamed},
 		{"wipe", wipedClusterNeedsCare},
+		{"conflict", doubleClaimStopsRouteChanges},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.run(t, f["a"], f["b"]) })
 	}
@@ -258,6 +259,18 @@ func wipedClusterNeedsCare(t *testing.T, a, b *harness.Cluster) {
 	exitsWith(t, a, 75, "routes activate b", "--old-cluster-stopped")
 	exitsWith(t, a, 0, "routes activate b --old-cluster-stopped", "copied from a to b: permissions")
 	exitsWith(t, a, 0, "lock /far/x -- true")
+}
+
+func doubleClaimStopsRouteChanges(t *testing.T, a, b *harness.Cluster) {
+	b.Nodes[0].Kill(t)
+	b.Wipe(t, b.Nodes[0])
+	b.Nodes[0].Start(t)
+	b.Must(t, "status", "--wait", "1m")
+	b.Must(t, "routes", "activate", "b", "--first")
+	exitsWith(t, a, 70, "routes", "SPLIT BRAIN")
+	for _, command := range []string{"move /near --to b", "spread /near --yes", "balance", "remove b"} {
+		exitsWith(t, a, 75, "routes "+command, "SPLIT BRAIN")
+	}
 }
 
 // A development cluster gets a second one, and both come back at the next start.

@@ -5,15 +5,11 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"lockstep/api/routes"
 	"lockstep/client/admin"
 	"lockstep/internal/prose"
 )
-
-// probeTimeout is how long an old node has to respond before an activation treats it as stopped.
-const probeTimeout = 10 * time.Second
 
 // ActivateOptions are the options of Activate. A false assertion can give a lock two holders.
 type ActivateOptions struct {
@@ -49,7 +45,7 @@ func (o *Operator) Activate(ctx context.Context, name string, opts ActivateOptio
 	if err := o.beginAt(ctx, opts.Addresses); err != nil {
 		return err
 	}
-	v := o.newSurvey(probeTimeout)
+	v := o.newSurvey()
 	s, err := o.discover(ctx, v, opts.Clusters)
 	if err != nil {
 		return err
@@ -103,7 +99,7 @@ func (o *Operator) beginAt(ctx context.Context, addresses []string) error {
 		}
 		earlier := o.clusters[c.name]
 		o.keep(c)
-		if earlier != nil && earlier.id() != c.id() {
+		if earlier != nil && earlier.id != c.id {
 			return reject("the addresses lead to two clusters named %s: stop all nodes of one of the two for good", c.name)
 		}
 		o.learn(c)
@@ -208,7 +204,8 @@ func (o *Operator) admit(ctx context.Context, c *cluster, opts ActivateOptions) 
 	merged := merge(all)
 	merged.Cluster, merged.Confirmed = c.name, false
 	if !opts.First {
-		merged.Routes = reassignOrphans(merged)
+		heir := slices.MaxFunc(all, func(a, b *cluster) int { return a.recency() - b.recency() })
+		merged.Routes = reassignOrphans(merged, heir.name)
 	}
 	// Activation replaces the backup's table, so an interrupted call could not report this afterward.
 	if err := c.reportMissingData(ctx, merged.Routes, opts); err != nil {
@@ -274,16 +271,16 @@ func (o *Operator) announce(ctx context.Context, all []*cluster) error {
 	return nil
 }
 
-// reassignOrphans gives the first cluster the ranges whose owner no surviving table records. That
-// happens only if all clusters were wiped, or restored from before a removal.
-func reassignOrphans(merged *routes.Table) routes.Routes {
+// reassignOrphans gives heir the ranges whose owner no surviving table records. That
+// happens only if all clusters were wiped, or restored from before the federation or a removal.
+func reassignOrphans(merged *routes.Table, heir string) routes.Routes {
 	names, all := merged.Clusters.Names(), slices.Clone(merged.Routes)
 	if len(all) == 0 {
-		return routes.AllTo(names[0])
+		return routes.AllTo(heir)
 	}
 	for i, r := range all {
 		if !slices.Contains(names, r.Cluster) {
-			all[i] = routes.Route{Range: r.Range, Cluster: names[0], Number: r.Number + 1, Arrival: r.Number + 1}
+			all[i] = routes.Route{Range: r.Range, Cluster: heir, Number: r.Number + 1, Arrival: r.Number + 1}
 		}
 	}
 	return all

@@ -38,7 +38,7 @@ func (o *Operator) Init(ctx context.Context, federation string) error {
 
 // checkUnused rejects a federation name under which a configured cluster has served.
 func (o *Operator) checkUnused(ctx context.Context, federation string) error {
-	v := o.newSurvey(probeTimeout)
+	v := o.newSurvey()
 	v.extend(ctx)
 	for _, n := range v.nodes {
 		if n.federation == federation && n.table != nil && len(n.table.Routes) > 0 {
@@ -67,7 +67,10 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 		return "", errRemoved(c.name)
 	}
 	o.keep(c)
-	s, v := o.collectStatus(ctx), o.newSurvey(probeTimeout)
+	if _, listsHome := c.table.Clusters.Find(o.home.Name()); listsHome && c.isActive() {
+		o.learn(c) // reveals a home cluster that was wiped, and has started the federation again
+	}
+	s, v := o.collectStatus(ctx), o.newSurvey()
 	v.extend(ctx, o.known...)
 	if err := cmp.Or(s.failures(), v.checkUnique(c), o.checkConflicts(ctx, s, v)); err != nil {
 		return "", err

@@ -18,9 +18,18 @@ func (o *Operator) Conflicts(ctx context.Context, s *Status) []string {
 	if s.Federation == "" && len(backend.Of(o.home).Configured()) == 1 {
 		return nil
 	}
-	v := o.newSurvey(statusTimeout)
-	v.extend(ctx, o.known...)
+	v := o.quickSurvey(ctx)
 	return o.conflicts(ctx, s, v)
+}
+
+// CheckConflicts returns an error if there are Conflicts. Call it before Move, Spread, Balance and
+// Remove, which would otherwise copy the routes of a cluster that should not serve.
+func (o *Operator) CheckConflicts(ctx context.Context) error {
+	s, err := o.Status(ctx)
+	if err != nil {
+		return err
+	}
+	return o.checkConflicts(ctx, s, o.quickSurvey(ctx))
 }
 
 func (o *Operator) conflicts(ctx context.Context, s *Status, v *survey) []string {
@@ -57,6 +66,26 @@ func (o *Operator) conflicts(ctx context.Context, s *Status, v *survey) []string
 			}
 		}
 	}
+	if len(all) == 0 {
+		return s.selfActivated()
+	}
+	return all
+}
+
+// selfActivated describes the clusters that serve without an activation that the others took part
+// in. Even if no routes overlap, they know neither their predecessors' locks nor the revocations.
+func (s *Status) selfActivated() (all []string) {
+	active := slices.DeleteFunc(slices.Clone(s.Clusters), func(m Member) bool { return !m.isActive() })
+	for _, m := range active {
+		for _, other := range active {
+			entry, listed := other.Table.Clusters.Find(m.Name)
+			_, knowsOther := m.Table.Clusters.Find(other.Name)
+			if listed && !knowsOther && entry.Epoch < m.Table.Self().Epoch {
+				all = append(all, fmt.Sprintf("cluster %s has lost data, and was initialized or activated without cluster %s", m.Name, other.Name))
+				break
+			}
+		}
+	}
 	return all
 }
 
@@ -67,7 +96,7 @@ func describeStandalone(cluster, federation string) string {
 // checkConflicts returns the conflicts as an error.
 func (o *Operator) checkConflicts(ctx context.Context, s *Status, v *survey) (err error) {
 	for _, conflict := range o.conflicts(ctx, s, v) {
-		err = errors.Join(err, reject("%s: see `lockstep routes`", conflict))
+		err = errors.Join(err, reject(`SPLIT BRAIN: %s: see "Two clusters claim a range" in docs/scaling.md`, conflict))
 	}
 	return err
 }

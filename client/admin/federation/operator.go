@@ -40,6 +40,8 @@ type cluster struct {
 	dialed routes.Cluster
 	table  *routes.Table
 	drain  admin.Drain
+	// id is the ID of the cluster that sent the table. The connection follows a restore to a new ID.
+	id string
 }
 
 // New returns an Operator that finds the federation through the cluster of c, which must have connected. The Operator opens connections
@@ -112,7 +114,13 @@ func (o *Operator) connect(name string) (*cluster, error) {
 	return c, nil
 }
 
-func (c *cluster) id() string { return backend.Of(c.client).ClusterID() }
+// checkUnchanged rejects responses that did not come from the cluster that sent the table.
+func (c *cluster) checkUnchanged() error {
+	if backend.Of(c.client).ClusterID() != c.id {
+		return reject("cluster %s was restored meanwhile: try again", c.name)
+	}
+	return nil
+}
 
 func (c *cluster) isActive() bool { return c.table.Confirmed }
 
@@ -121,8 +129,8 @@ func (c *cluster) checkCurrent(entry routes.Cluster) error {
 	if c.table.Self().Epoch >= entry.Epoch {
 		return nil
 	}
-	return reject("this cluster %s was replaced by a later one at %q: stop it. If the later one is gone, restore or wipe this one again; "+
-		"if a clock was wrong, with --above-token or form.first-token above %d", c.name, entry.Addresses, entry.Epoch)
+	return reject("this cluster %s was replaced by a later one at %q: stop it. If the later one is gone, back this one up, and "+
+		"restore it with an --above-token that exceeds %d and every token that a resource has seen", c.name, entry.Addresses, entry.Epoch)
 }
 
 // wrap adds the name of the cluster to an error.
@@ -150,6 +158,7 @@ func (c *cluster) fetch(ctx context.Context, federation string) error {
 		return reject("cluster %s has the data of cluster %s: restore a backup under its own name", c.client.Name(), table.Cluster)
 	}
 	c.table, c.drain = table, drain
+	c.id = backend.Of(c.client).ClusterID()
 	return nil
 }
 
@@ -191,7 +200,7 @@ func (o *Operator) begin(ctx context.Context) error {
 // Status is the state of a federation.
 type Status struct {
 	Federation string
-	// Routes is the merge of the confirmed tables.
+	// Routes is the merge of the active tables.
 	Routes routes.Routes
 	// Clusters has all that are not removed, by name.
 	Clusters []Member

@@ -1,6 +1,7 @@
 package federation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
@@ -76,7 +77,7 @@ type Difference struct {
 	In []string `json:"in"`
 }
 
-// Differences compares the confirmed clusters that have answered with the first of them. The error names those that it had to leave out.
+// Differences compares the active clusters that have answered with the first of them. The error names those that it had to leave out.
 func (s *Status) Differences(ctx context.Context) (all []Difference, failed error) {
 	var first string
 	var wanted settings
@@ -134,7 +135,7 @@ func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*clust
 		switch {
 		case other.isActive() && (!source.isActive() || other.name == o.home.Name()):
 			source = other
-		case len(other.table.Routes) > 0 && len(source.table.Routes) == 0:
+		case other.recency() > source.recency():
 			source = other
 		}
 	}
@@ -158,6 +159,17 @@ func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*clust
 	return c.copySettings(ctx, source, opts)
 }
 
+// recency ranks clusters by how much of the federation's history their data can include.
+func (c *cluster) recency() int {
+	switch {
+	case len(c.table.Routes) > 0:
+		return 2
+	case c.client.Epoch() > 1: // restored from a backup that predates the federation
+		return 1
+	}
+	return 0 // wiped
+}
+
 func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOptions) error {
 	if err := mergeRevocations(ctx, []*cluster{source, c}, opts.Copied); err != nil {
 		return err
@@ -168,8 +180,8 @@ func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOp
 		return c.wrap(err)
 	}
 	wanted, err := readSettings(ctx, source.client)
-	if err != nil {
-		return source.wrap(err)
+	if err := cmp.Or(source.wrap(err), source.checkUnchanged()); err != nil {
+		return err
 	}
 	have.access.Passwords = slices.DeleteFunc(have.access.Passwords, func(p admin.Password) bool {
 		_, shared := findPassword(wanted.access.Passwords, p.ID)

@@ -13,6 +13,14 @@ import (
 	"lockstep/client/internal/backend"
 )
 
+const (
+	// probeTimeout limits each probe before an activation.
+	probeTimeout = 10 * time.Second
+	// retiredTimeout limits routine probes of former addresses and removed clusters. They are
+	// normally dead, so every status command waits this long.
+	retiredTimeout = time.Second
+)
+
 // endpoint is an address at which a cluster with this name may run.
 type endpoint struct{ name, address string }
 
@@ -31,45 +39,59 @@ func (n sighting) isActive() bool { return n.table != nil && n.table.Confirmed &
 // survey probes each address separately. A connection uses whichever node responds first, so it
 // cannot find a second cluster with the same name.
 type survey struct {
-	home    *client.Cluster
-	timeout time.Duration
-	probed  map[endpoint]bool
-	nodes   []sighting
+	home                    *client.Cluster
+	timeout, retiredTimeout time.Duration
+	probed                  map[endpoint]bool
+	nodes                   []sighting
 }
 
-func (o *Operator) newSurvey(timeout time.Duration) *survey {
-	return &survey{home: o.home, timeout: timeout, probed: map[endpoint]bool{}}
+func (o *Operator) newSurvey() *survey {
+	return &survey{home: o.home, timeout: probeTimeout, retiredTimeout: probeTimeout, probed: map[endpoint]bool{}}
+}
+
+// quickSurvey probes all known addresses, for commands that activate nothing.
+func (o *Operator) quickSurvey(ctx context.Context) *survey {
+	v := o.newSurvey()
+	v.timeout, v.retiredTimeout = statusTimeout, retiredTimeout
+	v.extend(ctx, o.known...)
+	return v
 }
 
 // extend probes the addresses of these clusters and of the configured ones, unless it already has.
 func (v *survey) extend(ctx context.Context, clusters ...routes.Cluster) {
 	var pending []endpoint
-	add := func(name string, addresses []string) {
+	timeouts := map[endpoint]time.Duration{}
+	add := func(name string, addresses []string, timeout time.Duration) {
 		for _, address := range addresses {
-			if at := (endpoint{name, address}); !v.probed[at] {
+			at := endpoint{name, address}
+			timeouts[at] = max(timeouts[at], timeout)
+			if !v.probed[at] {
 				v.probed[at] = true
 				pending = append(pending, at)
 			}
 		}
 	}
 	for _, c := range clusters {
-		add(c.Name, c.AllAddresses()) // a removed cluster may have a predecessor too
+		add(c.Name, c.AllAddresses(), v.retiredTimeout) // a removed cluster may have a predecessor too
+		if c.State() != routes.Removed {
+			add(c.Name, c.Addresses, v.timeout)
+		}
 	}
 	for _, c := range backend.Of(v.home).Configured() {
-		add(c.Name, c.Endpoints)
+		add(c.Name, c.Endpoints, v.timeout)
 	}
 	found := make([]sighting, len(pending))
 	var probing sync.WaitGroup
 	for i, at := range pending {
-		probing.Go(func() { found[i] = v.probe(ctx, at) })
+		probing.Go(func() { found[i] = v.probe(ctx, at, timeouts[at]) })
 	}
 	probing.Wait()
 	// Without a cluster ID, the node is unreachable or has an empty disk.
 	v.nodes = append(v.nodes, slices.DeleteFunc(found, func(n sighting) bool { return n.clusterID == "" })...)
 }
 
-func (v *survey) probe(ctx context.Context, at endpoint) sighting {
-	ctx, cancel := clockwork.WithTimeout(ctx, backend.Of(v.home).Clock(), v.timeout)
+func (v *survey) probe(ctx context.Context, at endpoint, timeout time.Duration) sighting {
+	ctx, cancel := clockwork.WithTimeout(ctx, backend.Of(v.home).Clock(), timeout)
 	defer cancel()
 	welcome, table, err := backend.Of(v.home).Probe(ctx, at.name, at.address)
 	n := sighting{endpoint: at, clusterID: welcome.GetClusterId(), federation: welcome.GetFederation(), table: table}
@@ -81,7 +103,7 @@ func (v *survey) probe(ctx context.Context, at endpoint) sighting {
 // checkUnique rejects a cluster while any node of another one with its name is running.
 func (v *survey) checkUnique(c *cluster) error {
 	for _, n := range v.nodes {
-		if n.name == c.name && n.clusterID != c.id() && !n.table.Removed() {
+		if n.name == c.name && n.clusterID != c.id && !n.table.Removed() {
 			return reject("another cluster named %s is running at %s: stop all nodes of one of the two for good", c.name, n.address)
 		}
 	}

@@ -1,6 +1,7 @@
 package federation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +53,7 @@ func merge(all []*cluster) *routes.Table {
 	return &merged
 }
 
-// exchange lets some confirmed clusters know each other's routes.
+// exchange lets some active clusters know each other's routes.
 func (o *Operator) exchange(ctx context.Context, names ...string) error {
 	// A cluster draws a new number for a range that arrives, of which the others learn in the next round.
 	for range maxRounds {
@@ -94,8 +95,7 @@ func (o *Operator) Sync(ctx context.Context, opts SyncOptions) error {
 	if err != nil {
 		return err
 	}
-	v := o.newSurvey(statusTimeout)
-	v.extend(ctx, o.known...)
+	v := o.quickSurvey(ctx)
 	if err := o.deactivatePredecessors(ctx, s, v); err != nil {
 		return err
 	}
@@ -147,8 +147,8 @@ func (o *Operator) noteIdentity(ctx context.Context, c *cluster) error {
 		return err
 	}
 	state, err := c.admin.Cluster(ctx)
-	if err != nil {
-		return c.wrap(err)
+	if err := cmp.Or(c.wrap(err), c.checkUnchanged()); err != nil {
+		return err
 	}
 	next := routes.Cluster{Name: c.name, Epoch: c.table.Self().Epoch, Revision: old.Revision + 1, FormerAddresses: old.FormerAddresses}
 	for _, n := range state.Nodes[:min(len(state.Nodes), routes.MaxAddresses)] {
@@ -168,7 +168,7 @@ func (o *Operator) noteIdentity(ctx context.Context, c *cluster) error {
 	return nil
 }
 
-// settle gives the same routes to the confirmed clusters that have answered, finishes their
+// settle gives the same routes to the active clusters that have answered, finishes their
 // handoffs, and cleans them. Unless prefix is empty, it handles only the ranges with that prefix.
 func (o *Operator) settle(ctx context.Context, s *Status, prefix string) error {
 	var names []string

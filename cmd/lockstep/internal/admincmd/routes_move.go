@@ -102,7 +102,7 @@ func removeClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short: "Move all ranges away from a cluster, and remove it",
 		Long: `Divides the slots of a cluster among the others, moves its namespaces to one of them, and removes
 it. All clusters must answer. From the start, the cluster takes no more ranges. To keep it after
-all, finish the removal, and add it again.` + moveHelp,
+all, finish the removal, wipe its nodes, and add it again.` + moveHelp,
 		Example: `  lockstep routes remove c --dry-run
   lockstep routes remove c --to b`,
 		Args: cli.ExactArgs("CLUSTER"),
@@ -135,6 +135,9 @@ func addMoveFlags(cmd *cobra.Command) *federation.MoveOptions {
 
 // move calls run, which moves ranges with opts, and reports its progress and its result.
 func (r *routesRun) move(ctx context.Context, opts *federation.MoveOptions, run func() error) error {
+	if err := r.operator.CheckConflicts(ctx); err != nil {
+		return err
+	}
 	p := &moveProgress{routesRun: r, result: render.Moves{DryRun: opts.DryRun}}
 	opts.Progress = p.note
 	err := run()

@@ -54,6 +54,9 @@ which, and changes nothing. Spread only a namespace that is too much for a clust
 			}
 			return errSpreadUnconfirmed
 		}
+		if err := r.operator.CheckConflicts(ctx); err != nil {
+			return err
+		}
 		if err := r.operator.Spread(ctx, args[0]); err != nil {
 			return err
 		}

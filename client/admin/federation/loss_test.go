@@ -1,0 +1,101 @@
+package federation_test
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
+	"lockstep/client/clienttest"
+	"lockstep/nodes"
+	"lockstep/nodes/nodestest"
+)
+
+func TestTokensAheadOfTheClockPreventAnEmptyReplacement(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.startElsewhere("d", "d", func(node *nodes.Config) { node.FirstToken = 8e15 })
+		require.NoError(t, b.add("d"))
+		b.Move(t, "/orders", "b")
+		backup := b.Clusters["b"].Backup()
+		lost := b.hold("b", "/orders/1")
+
+		b.Clusters["b"].Restore(nil)
+		require.ErrorContains(t, b.activate("a", "b"), "--above-token")
+		require.Empty(t, b.owners("/orders/1"))
+		b.Clusters["b"].Restore(backup)
+		b.Activate(t, "a", "b")
+		require.Greater(t, b.hold("b", "/orders/1").Token(), lost.Token())
+	})
+}
+
+func TestOnlyBackupPredatesTheFederation(t *testing.T) {
+	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
+		synctest.Test(t, func(t *testing.T) {
+			b, option := &bed{clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a"), t}, ""
+			restored := b.startElsewhere("b", "b", func(node *nodes.Config) { node.Federation = option })
+			b.set("b", "/orders/1", "kept")
+			b.configure("b", "/orders")
+			option = nodestest.Name
+			restored.Restore(restored.Backup())
+			b.Clusters["a"].Restore(nil)
+
+			opts := federation.ActivateOptions{OldClusterStopped: true, Clusters: order, Addresses: restored.Addresses()}
+			for _, name := range order {
+				require.NoError(t, b.NewOperator(t, "a").Activate(t.Context(), name, opts))
+				access, err := admin.New(b.at(name)).Access(t.Context())
+				require.NoError(t, err)
+				require.NotEmpty(t, access.Rules)
+			}
+			require.Equal(t, "kept", b.get("b", "/orders/1"))
+		})
+	}
+}
+
+func TestSetupThatStartsTheFederationAgainIsReported(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.Clusters["a"].Restore(nil)
+		require.NoError(t, b.NewOperator(t, "a").Activate(t.Context(), "a", federation.ActivateOptions{First: true}))
+		const conflict = "cluster a has lost data, and was initialized or activated without cluster b"
+		require.ErrorContains(t, b.sync("b"), conflict)
+		require.ErrorContains(t, b.add("b"), conflict)
+	})
+}
+
+func TestLeavingClusterIsRestoredAndRemoved(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		remove := func() error { return b.NewOperator(t, "a").Remove(t.Context(), "b", "", federation.MoveOptions{}) }
+		b.Move(t, "/orders", "b")
+		b.set("b", "/orders/1", "kept")
+		before := b.Clusters["b"].Backup()
+		g := b.hold("b", "/orders/2")
+		require.ErrorIs(t, remove(), client.ErrHeld)
+		require.NoError(t, g.Release(t.Context()))
+		leaving := b.Clusters["b"].Backup()
+
+		b.Clusters["b"].Restore(before)
+		b.Activate(t, "b", "b")
+		b.Clusters["b"].Restore(leaving)
+		b.Activate(t, "b", "b")
+		require.NoError(t, remove())
+		require.Equal(t, "kept", b.get("a", "/orders/1"))
+		b.Clusters["b"].Restore(leaving)
+		require.ErrorContains(t, b.activate("b", "b"), "is removed")
+	})
+}
+
+func TestSettingsAreNotCopiedFromAClusterThatWasRestoredMeanwhile(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.configure("a", "/outdated")
+		backup := b.Clusters["a"].Backup()
+		restore := sync.OnceFunc(func() { b.Clusters["a"].Restore(backup) })
+		opts := federation.SyncOptions{From: "a", Copied: func(federation.Difference) { restore() }}
+		require.Error(t, b.Operator.Sync(t.Context(), opts))
+		access, err := admin.New(b.at("c")).Access(t.Context())
+		require.NoError(t, err)
+		require.Empty(t, access.Rules)
+	})
+}
