@@ -25,8 +25,8 @@ type Status struct {
 	Cluster string `json:"cluster"`
 	// Federation is the node's option of that name.
 	Federation string `json:"federation,omitempty"`
-	// Unconfirmed is set if the cluster belongs to a federation, and serves no path until an operator confirms its routes.
-	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// Unconfirmed is set if the cluster belongs to a federation, and serves no path until an operator activates it.
+	Unconfirmed bool `json:"inactive,omitempty"`
 	// ClusterID is the cluster's random ID. It is empty while the node belongs to no cluster.
 	ClusterID string `json:"cluster_id,omitempty"`
 	// Waits says why the node does not take part in its cluster yet. It is empty if the node does.

@@ -300,8 +300,8 @@ groups:
           summary: 'Cluster {{ $labels.owner }} of {{ $labels.federation }} does not know of a range that it was given'
           description: 'A move was interrupted, and nobody serves the range. Run lockstep routes sync.'
           runbook: docs/repair.md#alerts
-      - alert: LockstepClusterUnconfirmed
-        expr: max by (job, federation) (lockstep_routes_confirmed) == 0
+      - alert: LockstepClusterInactive
+        expr: max by (job, federation) (lockstep_routes_active) == 0
         for: 2m
         labels:
           severity: critical

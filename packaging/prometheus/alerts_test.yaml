@@ -599,9 +599,9 @@ tests:
   - name: one cluster of a federation is restored, and a node of it stays down
     interval: 1m
     input_series:
-      - series: 'lockstep_routes_confirmed{job="lockstep",instance="a1",federation="shop"}'
+      - series: 'lockstep_routes_active{job="lockstep",instance="a1",federation="shop"}'
         values: 1x20
-      - series: 'lockstep_routes_confirmed{job="lockstep-b",instance="b1",federation="shop"}'
+      - series: 'lockstep_routes_active{job="lockstep-b",instance="b1",federation="shop"}'
         values: 1x9 0x10
       - series: 'up{job="lockstep-b",instance="b1"}'
         values: 1x20
@@ -613,7 +613,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples:
-          - labels: '{alertname="LockstepClusterUnconfirmed"}'
+          - labels: '{alertname="LockstepClusterInactive"}'
             value: 1
           - labels: '{alertname="LockstepNodeDown"}'
             value: 1

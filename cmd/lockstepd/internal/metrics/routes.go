@@ -5,7 +5,7 @@ package metrics
 // No node knows that a range has no owner: its source has given it away, and its target has not heard of that. But the source's route
 // then has a higher number than any that the target knows, because both had the same table before the move. An alert compares the two.
 func (r *reading) reportRoutes(metric declare) {
-	confirmed := metric("lockstep_routes_confirmed", Gauge,
+	active := metric("lockstep_routes_active", Gauge,
 		"only in a [federation](scaling.md): 0 while the cluster is new, wiped or restored and serves no path, else 1", "federation")
 	known := metric("lockstep_routes_known_number", Gauge,
 		"only in a federation: the highest number of all routes that this cluster, the `owner`, knows; lower while one awaits its acceptance",
@@ -16,7 +16,7 @@ func (r *reading) reportRoutes(metric declare) {
 	if table == nil {
 		return
 	}
-	confirmed(number(table.Confirmed), table.Federation)
+	active(number(table.Confirmed), table.Federation)
 	settled := table.Highest()
 	highest := map[string]uint64{}
 	for _, route := range table.Routes {

@@ -41,8 +41,8 @@ func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
 		for _, to := range []string{"c", "b", "a"} {
 			require.NoError(t, f.Operator.Move(t.Context(), routes.Range{Prefix: "/orders"}, to, opts))
 		}
-		const confirmed = `lockstep_routes_confirmed{federation="test"}`
-		require.Subset(t, of(f.Clusters["b"]), map[string]float64{confirmed: 1})
-		require.Subset(t, of(f.StartCluster(t, "d")), map[string]float64{confirmed: 0})
+		const active = `lockstep_routes_active{federation="test"}`
+		require.Subset(t, of(f.Clusters["b"]), map[string]float64{active: 1})
+		require.Subset(t, of(f.StartCluster(t, "d")), map[string]float64{active: 0})
 	})
 }

@@ -57,7 +57,7 @@ export function Routes() {
 
 function Ranges({ of, source }: { of: Member; source?: Member }) {
   if (!source?.routes?.table?.confirmed) {
-    return <em>{source ? "nothing, until it is confirmed" : "unknown"}</em>;
+    return <em>{source ? "nothing, until it is activated" : "unknown"}</em>;
   }
   const own = routesOf(source).filter((route) => route.cluster === of.name);
   const draining = of.routes?.draining;
@@ -83,7 +83,7 @@ export function Unowned() {
   const lost = members.flatMap(routesOf).find(({ range = {}, cluster, number = 0 }) => {
     const own = routesOf(members.find((member) => member.name === cluster));
     const same = own.findLast((route) => route.range?.prefix === range.prefix && (route.range?.first ?? 0) <= (range.first ?? 0)) ?? own[0];
-    return same && Number(same.number ?? 0) < Number(number);
+    return same && (same.source || Number(same.number ?? 0) < Number(number));
   });
   return lost ? (
     <Notice tone="warn">
