@@ -70,7 +70,10 @@ func (d *Directory) fill(cfg Config, logger *slog.Logger, vfs types.VFS) (err er
 	if err := resyncFile(filepath.Join(logs, metadb.FileName)); err != nil {
 		return fmt.Errorf("disk: settle %s: %w", metadb.FileName, err)
 	}
-	d.files = &trackedFiles{Files: osFiles{vfs}, segments: map[string]*trackedFile{}}
+	if err := checkLogFiles(&d.meta, logs); err != nil {
+		return err
+	}
+	d.files = &trackedFiles{Files: osFiles{vfs}, meta: &d.meta, segments: map[string]*trackedFile{}}
 	d.stores, err = stores.Open(stores.Config{
 		LogDir:      logs,
 		SnapshotDir: filepath.Join(cfg.Directory, snapshotDir),

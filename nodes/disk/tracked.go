@@ -23,6 +23,7 @@ import (
 // after it was deleted, moved or mounted over, so each sync also checks that the paths are intact.
 type trackedFiles struct {
 	stores.Files
+	meta types.MetaStore
 
 	mu sync.Mutex
 	// layout has the files and directories that exist as long as the data directory does.
@@ -164,7 +165,7 @@ func (t *trackedFiles) writer(dir, name string, file types.WritableFile) (types.
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return trackedWriter{file, tracked, t}, nil
+	return &trackedWriter{WritableFile: file, tracked: tracked, files: t, unrecorded: filepath.Base(dir) == logDir}, nil
 }
 
 // OpenReader implements stores.Files.
@@ -196,10 +197,12 @@ type trackedWriter struct {
 	types.WritableFile
 	tracked *trackedFile
 	files   *trackedFiles
+	// unrecorded is set for a segment until its tailRecord is stored.
+	unrecorded bool
 }
 
 // WriteAt implements io.WriterAt.
-func (w trackedWriter) WriteAt(p []byte, at int64) (int, error) {
+func (w *trackedWriter) WriteAt(p []byte, at int64) (int, error) {
 	if err := w.tracked.verifyLastWrite(); err != nil {
 		return 0, err
 	}
@@ -210,9 +213,14 @@ func (w trackedWriter) WriteAt(p []byte, at int64) (int, error) {
 }
 
 // Sync implements types.WritableFile.
-func (w trackedWriter) Sync() error {
+func (w *trackedWriter) Sync() error {
 	err := w.WritableFile.Sync()
-	return cmp.Or(w.tracked.verifyPath(), w.files.verify(), err)
+	err = cmp.Or(w.tracked.verifyPath(), w.files.verify(), err)
+	if err == nil && w.unrecorded && w.tracked.last.Load() != nil {
+		err = recordTail(w.files.meta, w.tracked)
+		w.unrecorded = err != nil
+	}
+	return err
 }
 
 // trackedMeta does the same for the term and the vote.

@@ -64,3 +64,39 @@ func TestOlderSnapshotMayBeDeleted(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(cfg.Directory, snapshotDir, older+".snapshot")))
 	assert.NoError(t, d.Verify())
 }
+
+func TestLogWithALostFileDoesNotOpen(t *testing.T) {
+	for name, c := range map[string]struct {
+		pattern string
+		change  func(path string) error
+	}{
+		"last segment deleted":   {"*.wal", os.Remove},
+		"last segment truncated": {"*.wal", func(path string) error { return os.Truncate(path, 0) }},
+		"older segment deleted":  {"*1.wal", os.Remove},
+		"segment list deleted":   {"*.db", os.Remove},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const entries = 50 // two full segments and part of a third
+			cfg := testConfig(t)
+			d := mustOpen(t, cfg)
+			for index := range uint64(entries) {
+				require.NoError(t, d.Stores().Log.StoreLog(entry(index+1)))
+			}
+			require.NoError(t, errors.Join(d.Stores().Log.DeleteRange(1, 30), d.Close()))
+			paths, err := filepath.Glob(filepath.Join(cfg.Directory, logDir, c.pattern))
+			require.NoError(t, err)
+			path := paths[len(paths)-1]
+			saved, err := os.ReadFile(path)
+			require.NoError(t, errors.Join(err, c.change(path)))
+			for range 2 {
+				cannotOpen(t, cfg, ErrDamaged, path)
+			}
+
+			require.NoError(t, os.WriteFile(path, saved, 0o600))
+			d = mustOpen(t, cfg)
+			last, err := d.Stores().Log.LastIndex()
+			require.NoError(t, errors.Join(err, d.Close()))
+			assert.EqualValues(t, entries, last)
+		})
+	}
+}
