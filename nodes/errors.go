@@ -31,6 +31,8 @@ var (
 	ErrNoQuorum = errors.New("nodes: the cluster would lose its quorum")
 	// ErrFewVoters is returned by MayStop together with ErrNoQuorum if waiting cannot change the response.
 	ErrFewVoters = errors.New("a cluster with fewer than three voters cannot spare one")
+	// ErrNeeded is returned by MayStop together with ErrNoQuorum if the node still leads or follows a leader.
+	ErrNeeded = errors.New("keep this node running")
 	// ErrChanging means that another change has to end first.
 	ErrChanging = errors.New("nodes: the members change one at a time")
 	// ErrDuplicateNode means that two processes run as the same node.

@@ -125,9 +125,13 @@ func (n *Node) MayStop() error {
 	if voters == 1 || voters == 2 {
 		return fmt.Errorf("%w without this node: %w", ErrNoQuorum, ErrFewVoters)
 	}
-	if others <= voters/2 {
-		return fmt.Errorf("%w: without this node, only %d of its %d voters would work; to see the others, run `lockstep status`",
-			ErrNoQuorum, others, voters)
+	if others > voters/2 {
+		return nil
 	}
-	return nil
+	err := fmt.Errorf("%w: without this node, only %d of its %d voters would work; to see the others, run `lockstep status`",
+		ErrNoQuorum, others, voters)
+	if leader, _ := n.raft.Load().Leader(); leader != "" {
+		return fmt.Errorf("%w, and %w", err, ErrNeeded)
+	}
+	return err
 }

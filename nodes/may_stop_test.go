@@ -62,6 +62,12 @@ func TestSeverityDecidesWhichChecksFail(t *testing.T) {
 				assert.Equal(t, failing, errors.Is(leader.MayStop(), nodes.ErrNoQuorum), "stopping another node")
 				assert.Equal(t, failing, errors.Is(leader.Remove(t.Context(), other), nodes.ErrNoQuorum), "removing another node")
 				assert.Equal(t, failing, errors.Is(leader.HandOver(t.Context(), "", victim), nodes.ErrUnresponsive), "transfer")
+				if failing {
+					c.Crash(other)
+					assert.ErrorIs(t, c.Node(victim).MayStop(), nodes.ErrNeeded)
+					c.Crash(c.Leader())
+					c.Await("the loss of the leader", func() bool { return !errors.Is(c.Node(victim).MayStop(), nodes.ErrNeeded) })
+				}
 			})
 		})
 	}

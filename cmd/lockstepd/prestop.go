@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,7 +19,7 @@ import (
 const (
 	// prestopAttempt bounds one request to the node.
 	prestopAttempt = 5 * time.Second
-	// prestopUnready is how long a node must be unable to serve before it counts as useless. An election takes much less.
+	// prestopUnready is how long a node must be without a leader before it counts as useless. An election takes much less.
 	prestopUnready = 10 * time.Second
 	// prestopLinger lets load balancers take the node out. Nodes that are stopped together also all get their responses in that time.
 	prestopLinger = 5 * time.Second
@@ -33,7 +34,7 @@ func prestopCommand(stdout io.Writer) *cobra.Command {
 		Long: `A preStop hook for Kubernetes. It waits until "lockstepd health --may-stop" would succeed, and then
 for 5 more seconds, in which load balancers take the node out.
 
-It does not wait for the quorum if that would be useless: if the node has been unable to serve for
+It does not wait for the quorum if that would be useless: if the node has had no leader for
 10 seconds, or if the cluster has fewer than three voters. It exits with 1 after --timeout.`,
 		Example: `  lockstepd prestop --admin-listen :7421 --timeout 1h`,
 		Args:    noArgs,
@@ -60,7 +61,7 @@ It does not wait for the quorum if that would be useless: if the node has been u
 // awaitStop returns why the node may stop, or its last rejection after timeout. ask requests a path of the admin HTTP server.
 func awaitStop(timeout time.Duration, ask func(path string) error) (why string, err error) {
 	began := time.Now()
-	for lastReady := began; ; time.Sleep(time.Second) {
+	for lastUseful := began; ; time.Sleep(time.Second) {
 		rejection := ask("/may-stop")
 		switch {
 		case rejection == nil:
@@ -69,9 +70,9 @@ func awaitStop(timeout time.Duration, ask func(path string) error) (why string, 
 			return nodes.ErrFewVoters.Error(), nil
 		case time.Since(began) >= timeout:
 			return "", rejection
-		case ask("/readyz") == nil:
-			lastReady = time.Now()
-		case time.Since(lastReady) >= prestopUnready:
+		case strings.HasSuffix(rejection.Error(), nodes.ErrNeeded.Error()), ask("/readyz") == nil: // an unready node may still vote
+			lastUseful = time.Now()
+		case time.Since(lastUseful) >= prestopUnready:
 			return "this node does not serve", nil
 		}
 	}

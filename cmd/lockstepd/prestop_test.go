@@ -25,6 +25,7 @@ func TestPrestopWaitsOnlyWhileThatHelps(t *testing.T) {
 		{"another node stays down", nodes.ErrNoQuorum, always, 0, timeout},
 		{"an election", nodes.ErrNoQuorum, time.Minute, 3 * time.Second, time.Minute},
 		{"no quorum to lose", nodes.ErrNoQuorum, always, always, prestopUnready},
+		{"a needed voter with a full disk", nodes.ErrNeeded, time.Minute, always, time.Minute},
 		{"a single node", nodes.ErrFewVoters, always, 0, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
