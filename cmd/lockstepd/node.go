@@ -53,7 +53,9 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		return err
 	}
 	// An operator is waiting for the report of a reload, so log.level does not apply to it.
-	reloader := &configReloader{started: loaded, level: level, logger: newLogger(s, slog.LevelInfo, logOutput)}
+	reloader := &configReloader{
+		started: loaded, level: level, logger: newLogger(s, slog.LevelInfo, logOutput), badCertificates: identity.FilesUnusable,
+	}
 	defer onSignal(func() {
 		reloader.reload()
 		identity.Reload()

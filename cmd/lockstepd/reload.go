@@ -18,6 +18,8 @@ type configReloader struct {
 	level   *slog.LevelVar
 	logger  *slog.Logger
 	found   atomic.Pointer[health.Problems]
+	// badCertificates reports whether the certificate files are unusable.
+	badCertificates func() bool
 }
 
 // reload applies log.level, and reports every other changed setting as needing a restart. It logs
@@ -48,10 +50,14 @@ func (r *configReloader) reload() {
 		"applied", applied, "restart_required", strings.Join(pending, ","))
 }
 
-// problems returns the warnings of the last reload.
-func (r *configReloader) problems() health.Problems {
+// problems returns the warnings about the configuration file and the certificate files.
+func (r *configReloader) problems() (all health.Problems) {
 	if found := r.found.Load(); found != nil {
-		return *found
+		all = append(all, *found...)
 	}
-	return nil
+	if node := r.started.Node; r.badCertificates() {
+		all.Add(health.ConfigInvalid, node, "the certificate files of "+node+" are unusable, so it still uses the previous ones",
+			"see its log, and correct the files before you restart it")
+	}
+	return all
 }

@@ -27,6 +27,7 @@ func TestReloadReportsChangedSettings(t *testing.T) {
 	require.NoError(t, load(started, file))
 	var log bytes.Buffer
 	r := &configReloader{started: started, level: new(slog.LevelVar), logger: slog.New(slog.NewTextHandler(&log, nil))}
+	r.badCertificates = func() bool { return false }
 	const changed = "log: {level: debug}\nadmin: {token: hunter2}\noperators: [ops]"
 	for _, step := range []struct{ name, extra, want string }{
 		{"a flag overrides the change", "backup: {keep: 9}", "applied=none\n"},
@@ -43,4 +44,6 @@ func TestReloadReportsChangedSettings(t *testing.T) {
 		assert.Equal(t, step.extra == changed, r.problems().Has(health.RestartRequired), step.name)
 		assert.Equal(t, step.name == "invalid", r.problems().Has(health.ConfigInvalid), step.name)
 	}
+	r.badCertificates = func() bool { return true }
+	assert.True(t, r.problems().Has(health.ConfigInvalid))
 }

@@ -109,7 +109,7 @@ groups:
           description: 'The node halts when the disk is full.'
           runbook: docs/repair.md#alerts
       - alert: LockstepNodeProblem
-        expr: lockstep_problem{code=~"audit_failing|backup_failing|cluster_removed"} == 1
+        expr: lockstep_problem{code=~"audit_failing|backup_failing|cluster_removed|config_invalid|restart_required"} == 1
         for: 5m
         labels:
           severity: warning

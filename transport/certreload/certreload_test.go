@@ -168,6 +168,7 @@ func TestFilesAreUsedOnlyAsAPair(t *testing.T) {
 	require.Contains(t, m.logged(), certs.ErrKey.Error())
 	m.keeper.Refresh()
 	require.Empty(t, m.logged(), "it says so once")
+	require.True(t, m.keeper.FilesUnusable())
 	m.keeper.Reload()
 	require.Contains(t, m.logged(), "the old ones stay in use", "but somebody who asks gets an answer")
 
@@ -180,6 +181,7 @@ func TestFilesAreUsedOnlyAsAPair(t *testing.T) {
 	m.keeper.Refresh()
 	require.Equal(t, m.clock.Now().Add(6000*time.Hour).Unix(), m.keeper.Current().NotAfter.Unix())
 	require.Contains(t, m.logged(), "new certificates are in use")
+	require.False(t, m.keeper.FilesUnusable())
 }
 
 // A process may start while its files are being replaced.

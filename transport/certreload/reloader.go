@@ -44,6 +44,8 @@ const (
 type Reloader struct {
 	deps Deps
 	now  atomic.Pointer[certs.Credentials]
+	// unusable is the result of FilesUnusable, which must not wait for mu.
+	unusable atomic.Bool
 	// wake makes Follow act at once.
 	wake chan struct{}
 
@@ -52,8 +54,8 @@ type Reloader struct {
 	// of reading them.
 	seen    Files
 	seenErr string
-	// untimely says that seen was rejected for its dates, and is worth another try: the clock of its CA may be ahead.
-	untimely bool
+	// loadErr is why seen was rejected, or nil.
+	loadErr error
 	// candidate is what poll has found that differs from seen.
 	candidate    Files
 	candidateErr string
@@ -80,6 +82,9 @@ func New(first Files, deps Deps) (*Reloader, error) {
 
 // Current returns the credentials for new connections.
 func (r *Reloader) Current() *certs.Credentials { return r.now.Load() }
+
+// FilesUnusable reports whether the files were unreadable or invalid at the last check.
+func (r *Reloader) FilesUnusable() bool { return r.unusable.Load() }
 
 // ForHandshake is like Current, but first rereads the files if the certificate is about to expire or has expired.
 func (r *Reloader) ForHandshake() *certs.Credentials {
@@ -127,6 +132,7 @@ func (r *Reloader) poll() {
 
 // consider uses what was found in the files, unless it was considered before. The caller holds mu.
 func (r *Reloader) consider(found Files, err error) {
+	defer func() { r.unusable.Store(r.seenErr != "" || r.loadErr != nil) }()
 	if why := text(err); why != "" {
 		if why != r.seenErr {
 			r.keep(why)
@@ -136,12 +142,12 @@ func (r *Reloader) consider(found Files, err error) {
 	}
 	r.seenErr = ""
 	changed := !found.equal(r.seen)
-	if !changed && !r.untimely {
+	if !changed && !errors.Is(r.loadErr, certs.ErrExpired) { // dates are worth a retry: the CA's clock may be ahead
 		return
 	}
 	r.seen = found
 	next, err := r.deps.Load(found)
-	r.untimely = errors.Is(err, certs.ErrExpired)
+	r.loadErr = err
 	if err != nil {
 		if changed {
 			r.keep(err.Error())
