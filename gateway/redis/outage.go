@@ -15,7 +15,7 @@ const (
 	outageAfter = 4
 )
 
-var errOutage = errors.New("LOADING this node has no leader, and the command was not executed: connect to another node")
+var errOutage = errors.New("LOADING this node has no leader or is unhealthy, and the command was not executed: connect to another node")
 
 // watchNode closes the connections during an outage, until the Server is closed.
 func (s *Server) watchNode() {

@@ -79,6 +79,10 @@ func TestAdviceDuringAnOutageNeedsNoQuorum(t *testing.T) {
 	all := Problems(reporting("", health.NoLeader, health.NotJoined, health.Unreachable))
 	assert.Regexp(t, "^no quorum: 1 of 3 .*lockstepd recover", all[0].String())
 	assert.NotContains(t, fmt.Sprint(all), "lockstep members")
+
+	moved := reporting("", health.NoLeader, health.Unreachable, health.Unreachable)
+	moved.Nodes[0].Problem = "n1 responds only at the endpoint"
+	assert.Contains(t, Problems(moved)[0].Advice, "Change IP addresses")
 }
 
 func TestProblemsFromComparingNodes(t *testing.T) {

@@ -36,7 +36,10 @@ func (p *page) headline(state health.State, summary string, all health.Problems)
 }
 
 func (p *page) problems(all health.Problems) {
-	for _, problem := range all {
+	for i, problem := range all {
+		if i > 0 && problem.String() == all[i-1].String() { // several nodes can wait for the same thing
+			continue
+		}
 		p.printf("%s: %s\n", prose.Capitalize(string(problem.Severity)), problem.Message)
 		p.advice(problem)
 	}

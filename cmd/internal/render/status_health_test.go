@@ -26,6 +26,15 @@ func TestFederationIsAsHealthyAsItsWorstCluster(t *testing.T) {
 	}
 }
 
+func TestSharedProblemIsPrintedOnce(t *testing.T) {
+	var all health.Problems
+	all.Add(health.NotJoined, "n1", "n3 is missing", "")
+	all.Add(health.NotJoined, "n2", "n3 is missing", "")
+	var p page
+	p.problems(all)
+	assert.Equal(t, "Error: n3 is missing\n", p.String())
+}
+
 func TestBackupOfAStoppedNodeSaysSoOnALineOfItsOwn(t *testing.T) {
 	var out strings.Builder
 	assert.NoError(t, Fprintf(&out, "%s", BackupLine("a\nb", 1, backup.Header{Offline: true}, noon)))
