@@ -253,3 +253,23 @@ func TestRouting_MembersDuringADrain(t *testing.T) {
 		require.NoError(t, errors.Join(<-left, <-passed))
 	})
 }
+
+func TestRouting_JoinOfAFrozenGroupFollowsARevokingMove(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, ctx := f.open("a"), t.Context()
+		freeze, err := c.Acquire(ctx, "/orders/group/.gate")
+		require.NoError(t, err)
+		context.AfterFunc(freeze.Context(), func() { _ = freeze.Release(ctx) })
+		var me *members.Membership
+		joined := inBackground(ctx, func(ctx context.Context) (err error) {
+			me, err = members.Join(ctx, c, "/orders/group", "a", []byte("v"))
+			return err
+		})
+		f.sleep(10 * time.Second)
+
+		opts := federation.MoveOptions{Revoke: true, Pause: time.Second}
+		require.NoError(t, f.NewOperator(t, "a").Move(ctx, routes.Range{Prefix: "/orders"}, "c", opts))
+		require.NoError(t, <-joined)
+		assert.Equal(t, "c", me.Grant().Session().Cluster().Name())
+	})
+}

@@ -129,21 +129,35 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 	if err != nil {
 		return nil, err
 	}
-	err = m.acquire(ctx)
+	for {
+		err := m.acquireForJoin(ctx)
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Holder != nil && e.Holder.Path == path {
+			return nil, fmt.Errorf("joining %s as %s: %w: give each process its own: %w", group, name, ErrNameInUse, err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if err = m.start(ctx); err == nil {
+			return m, nil
+		}
+		_ = m.Grant().Release(ctx) // continues in the background if ctx has ended
+		if !revokedByMove(m.Grant()) {
+			return nil, err
+		}
+	}
+}
+
+// acquireForJoin acquires the name for Join. After a move, it uses only the rest of the wait.
+func (m *Membership) acquireForJoin(ctx context.Context) error {
+	var opts []client.LockOption
+	if m.Grant() != nil && !m.joinBy.IsZero() {
+		opts = append(opts, client.WithWait(max(backend.Of(m.client).Clock().Until(m.joinBy), 0)))
+	}
+	err := m.acquire(ctx, opts...)
 	if errors.Is(err, client.ErrTimeout) && !errors.Is(err, client.ReasonMoving) && ctx.Err() == nil {
 		err = m.acquire(ctx, client.WithWait(0)) // a timeout does not identify the holder
 	}
-	if e, ok := errors.AsType[*client.Error](err); ok && e.Holder != nil && e.Holder.Path == path {
-		return nil, fmt.Errorf("joining %s as %s: %w: give each process its own: %w", group, name, ErrNameInUse, err)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if err := m.start(ctx); err != nil {
-		_ = m.Grant().Release(ctx) // continues in the background if ctx has ended
-		return nil, err
-	}
-	return m, nil
+	return err
 }
 
 // Enter is a [Strict] Join for a caller that already holds the lock at Path exclusively. The caller
@@ -197,12 +211,23 @@ func (m *Membership) acquire(ctx context.Context, opts ...client.LockOption) err
 // publish lists the member once the group is not frozen. A zero deadline means no limit.
 func (m *Membership) publish(ctx context.Context, deadline time.Time) error {
 	clock, grant := backend.Of(m.client).Clock(), m.Grant()
+	// A move that has revoked the name keeps the gate closed until the name is released.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(grant.Context(), func() {
+		if revokedByMove(grant) {
+			cancel()
+		}
+	})()
 	write := func() error {
 		_, err := grant.SetValue(ctx, m.data, client.UntilReleased())
 		return err
 	}
 	for tries := 0; ; tries++ {
 		err := m.passGate(ctx, write, deadline)
+		if err != nil && revokedByMove(grant) {
+			return m.groupMoved()
+		}
 		if errors.Is(err, client.ReasonMoved) {
 			return m.gateMoved()
 		}

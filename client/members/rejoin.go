@@ -74,8 +74,8 @@ func (m *Membership) awaitLoss(grant *client.Grant) error {
 
 // wasRevoked distinguishes a deliberate removal from a session expiration or a range move.
 func (m *Membership) wasRevoked(grant *client.Grant, loss error) bool {
-	if by := grant.Revoker(); by != nil {
-		return !strings.HasPrefix(by.Reason, backend.MoveRevokeReason)
+	if grant.Revoker() != nil {
+		return !revokedByMove(grant)
 	}
 	if errors.Is(loss, client.ReasonMoved) || errors.Is(loss, client.ReasonReleased) {
 		return false
@@ -88,6 +88,11 @@ func (m *Membership) wasRevoked(grant *client.Grant, loss error) bool {
 	}
 	sessionAlive := err == nil || errors.Is(err, client.ErrHeld)
 	return sessionAlive || errors.Is(loss, client.ReasonRevoked)
+}
+
+func revokedByMove(grant *client.Grant) bool {
+	by := grant.Revoker()
+	return by != nil && strings.HasPrefix(by.Reason, backend.MoveRevokeReason)
 }
 
 // rejoin acquires the name again and publishes the data. It reports whether there is a new grant.

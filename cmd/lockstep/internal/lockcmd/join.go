@@ -160,9 +160,15 @@ func runMember(ctx context.Context, conn *cli.Connector, out cli.Output, at stri
 
 // enterGroup makes the job a strict member.
 func (j *job) enterGroup(ctx context.Context) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(j.revoked, cancel)()
 	j.member, err = j.flags.awaitJoin(ctx, j.out, j.held[0].Path(), func(opts ...members.Option) (*members.Membership, error) {
 		return members.Enter(ctx, j.client, j.held[0], j.flags.value, opts...)
 	})
+	if j.revoked.Err() != nil {
+		return cli.ExitError(cli.ExitLost) // yield has printed the reason
+	}
 	return err
 }
 
