@@ -27,23 +27,42 @@ var errLatestMoved error = &cli.Error{
 	Hint: "run the newest deployment again after the move; to see its progress: lockstep routes",
 }
 
-// atOwner calls try with the cluster that serves a path, and again if the path moves before try has got its locks. The flags that try
-// gets have the rest of --wait. connecting is from connectContext.
-func (f lockFlags) atOwner(connecting context.Context, c *client.Client, path string, try func(*client.Cluster, lockFlags) error) error {
+// lockAttempt requests the locks at one cluster. The flags have the rest of --wait.
+type lockAttempt func(connecting context.Context, owner *client.Cluster, f lockFlags) error
+
+// atOwner calls try with the cluster that serves a path, and again if the path moves before try has
+// its locks. connecting is from connectContext.
+func (f lockFlags) atOwner(ctx, connecting context.Context, c *client.Client, path string, try lockAttempt) error {
 	deadline := time.Now().Add(f.wait)
-	return cli.AtOwner(connecting, c, path, func(owner *client.Cluster) error {
-		if err := f.checkWaitAcross(connecting, c, owner, path); err != nil {
-			return err
-		}
+	remaining := func() lockFlags {
 		if f.wait > 0 && c.Federated() {
 			f.began, f.wait = time.Now(), max(time.Until(deadline), time.Millisecond)
 		}
-		err := try(owner, f)
-		if f.latest && (errors.Is(err, client.ReasonMoving) || errors.Is(err, client.ReasonMoved)) {
-			return fmt.Errorf("not waiting for %s: %w", path, errLatestMoved)
+		return f
+	}
+	attempt := func(connecting context.Context, owner *client.Cluster) error {
+		if err := f.checkWaitAcross(connecting, c, owner, path); err != nil {
+			return err
 		}
+		return try(connecting, owner, remaining())
+	}
+	owner, err := c.For(connecting, path)
+	if err != nil {
 		return err
-	})
+	}
+	err = attempt(connecting, owner)
+	if f.latest && (errors.Is(err, client.ReasonMoving) || errors.Is(err, client.ReasonMoved)) {
+		return fmt.Errorf("not waiting for %s: %w", path, errLatestMoved)
+	}
+	// The path has no owner until the target accepts it. That counts as waiting, not as an outage.
+	for follow := errors.Is(err, client.ReasonMoved); follow; {
+		connecting, cancel := remaining().connectContext(ctx)
+		err = cli.AtOwner(connecting, c, path, func(owner *client.Cluster) error { return attempt(connecting, owner) })
+		cancel()
+		expired := f.neverWaits() || f.wait > 0 && time.Now().After(deadline)
+		follow = errors.Is(err, client.ReasonMoving) && !expired && ctx.Err() == nil
+	}
+	return err
 }
 
 // checkWaitAcross rejects a wait without a limit under a lock of another cluster of the federation.

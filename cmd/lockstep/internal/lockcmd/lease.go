@@ -36,7 +36,7 @@ func runAcquire(
 		h.Paths = append(h.Paths, l.Path)
 	}
 	var lease *client.Lease
-	err = f.atOwner(connecting, c, locks[0].Path, func(owner *client.Cluster, f lockFlags) (err error) {
+	err = f.atOwner(ctx, connecting, c, locks[0].Path, func(_ context.Context, owner *client.Cluster, f lockFlags) (err error) {
 		w := &waitMonitor{out: out, timeout: conn.Timeout, client: owner, paths: slices.Sorted(slices.Values(h.Paths)), latest: f.latest}
 		lease, err = acquireLease(ctx, w, locks, f)
 		h.Cluster = owner.Name()

@@ -263,6 +263,11 @@ func (f lockFlags) connectContext(ctx context.Context) (context.Context, context
 	return context.WithCancel(ctx)
 }
 
+// neverWaits reports whether the request must not be queued.
+func (f lockFlags) neverWaits() bool {
+	return f.try || f.outerUnknown || f.skip && !f.waitSet || f.waitSet && f.wait == 0
+}
+
 // runLocked runs the command under the requested locks. It takes those that it cannot borrow from an outer command.
 func runLocked(
 	ctx context.Context, conn *cli.Connector, out cli.Output, requested []client.LockRequest, command []string, f lockFlags,
@@ -303,7 +308,7 @@ func runLocked(
 		defer connected()
 	}
 	var j *job
-	err = f.atOwner(connecting, c, locks[0].Path, func(owner *client.Cluster, f lockFlags) error {
+	err = f.atOwner(ctx, connecting, c, locks[0].Path, func(connecting context.Context, owner *client.Cluster, f lockFlags) error {
 		session, err := owner.NewSession(connecting, client.WithTTL(f.ttl), client.WithClientKind(f.clientKind()),
 			client.WithGrace(f.ttl/graceDivisor), client.WithLabel(f.label(command[0])), withOuterSessions(owner))
 		if err != nil {
@@ -403,7 +408,7 @@ func requestLocks[T client.Grants | client.Lease](
 	ctx context.Context, out cli.Output, w *waitMonitor, send func(context.Context, ...client.LockOption) (*T, error), f lockFlags,
 ) (*T, error) {
 	c := w.client
-	if f.try || f.outerUnknown || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
+	if f.neverWaits() {
 		got, err := send(ctx, client.WithWait(0), client.WithPriority(f.priority))
 		if f.outerUnknown && isTaken(err) { // it might wait for itself, or skip forever
 			return nil, fmt.Errorf("%s is not free, and --reentrant cannot tell whether an outer command holds it: %w",

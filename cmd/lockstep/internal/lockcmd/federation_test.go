@@ -1,0 +1,60 @@
+package lockcmd
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/api/routes"
+	"lockstep/client"
+	"lockstep/client/admin/federation"
+	"lockstep/client/clienttest"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/nodes/nodestest"
+)
+
+func TestWaiterFollowsASlowMove(t *testing.T) {
+	const stall = 13 * time.Second // longer than the request timeout
+	for name, tc := range map[string]struct {
+		flags          lockFlags
+		drain, handoff time.Duration
+		want           error
+	}{
+		"unlimited wait":         {handoff: stall},
+		"long wait":              {flags: lockFlags{wait: time.Minute, waitSet: true}, handoff: stall},
+		"short wait":             {flags: lockFlags{wait: time.Second, waitSet: true}, handoff: stall, want: client.ReasonMoving},
+		"try":                    {flags: lockFlags{try: true}, handoff: stall, want: client.ReasonMoving},
+		"last attempt of --skip": {flags: lockFlags{skip: true, wait: time.Second, waitSet: true}, drain: stall},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, clusters := t.Context(), clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a", "b")
+				c, _ := clusters.Clusters["a"].Connect(t)
+				given, moved := make(chan struct{}), make(chan error, 1)
+				opts := federation.MoveOptions{Progress: func(s federation.Step) {
+					if s.Phase == federation.PhaseGiven {
+						close(given)
+						cli.Sleep(ctx, tc.handoff)
+					}
+				}}
+				connecting, cancel := tc.flags.connectContext(ctx)
+				defer cancel()
+				err := tc.flags.atOwner(ctx, connecting, c, "/x/1", func(connecting context.Context, owner *client.Cluster, _ lockFlags) error {
+					if owner.Name() == "b" {
+						return connecting.Err()
+					}
+					cli.Sleep(ctx, tc.drain)
+					go func() { moved <- clusters.Operator.Move(ctx, routes.Range{Prefix: "/x"}, "b", opts) }()
+					<-given
+					return client.ReasonMoved
+				})
+				require.NoError(t, <-moved)
+				assert.ErrorIs(t, err, tc.want)
+			})
+		})
+	}
+}
