@@ -123,5 +123,22 @@ func checkAllListed(tables []*routes.Table) error {
 	if !slices.ContainsFunc(tables, func(t *routes.Table) bool { return t.Confirmed }) {
 		return incomplete("the change has reached only inactive clusters, which may not know the others")
 	}
+	for _, t := range tables {
+		if !t.Confirmed && !isAnnounced(t.Self(), tables) {
+			return &cli.Error{
+				Text: "cluster " + t.Cluster + " is inactive, and its predecessor may still be serving without the change",
+				Code: cli.ExitUnavailable, Hint: "stop the old nodes; see lockstep routes activate --help",
+			}
+		}
+	}
 	return nil
+}
+
+// isAnnounced reports whether an active cluster lists this incarnation. For a replacement, that
+// happens only after the operator has asserted that its predecessor has stopped.
+func isAnnounced(c routes.Cluster, tables []*routes.Table) bool {
+	return slices.ContainsFunc(tables, func(t *routes.Table) bool {
+		entry, _ := t.Clusters.Find(c.Name)
+		return t.Confirmed && entry.Epoch == c.Epoch
+	})
 }
