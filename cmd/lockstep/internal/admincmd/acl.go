@@ -325,6 +325,13 @@ func losses(ctx context.Context, c *client.Cluster, before, after admin.ACL) ([]
 	if err != nil {
 		return nil, err
 	}
+	table, _, err := admin.New(c).Routes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if table != nil && !table.Confirmed { // an inactive cluster cannot list locks
+		return acledit.Losses(before, after, sessions, nil /* locks */, nil /* waiters */), nil
+	}
 	locks, err := c.ListLocks(ctx, "/").Collect()
 	if err != nil {
 		return nil, err
