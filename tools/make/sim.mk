@@ -9,7 +9,7 @@ NATIVE := $(BIN)/world.test
 SIM_COMMAND = $(if $(SEED),run --seed $(SEED),swarm $(if $(SEEDS),--seeds $(SEEDS),--within 75s --transport plain --no-gates))
 
 .PHONY: guest native chaos-node wasip1 sim-ci sim-replay plans hunt sim-coverage reaches admit holds history wazero chaos-plans
-.PHONY: mutants mutants-tla mutants-chaos mutant-guest mutation
+.PHONY: mutants mutants-operator mutants-tla mutants-chaos mutant-guest mutation
 
 guest: ## build the simulation for WebAssembly, where runs replay exactly
 	@$(SCRIPTS)/build-sim.sh guest
@@ -75,6 +75,11 @@ mutants: simulator ## check that each rule and oracle catches its mutant (RUN=re
 	@$(SCRIPTS)/build-sim.sh native --mutants
 	@$(GO_TEST) -count=1 -run '^TestWithMutants$$' ./cmd/lockstep-sim | $(REPORT)
 	@$(SIM) mutants --native "$$LOCKSTEP_MUTANT_WORLD" --run '$(RUN)' --shard $(or $(SHARD),1/1) $(SIM_ARGS)
+
+mutants-operator: ## check that the careless-operator test catches known federation bugs
+	@$(GO) run ./sim/overlay/weave --operator-mutants --out $(BIN)/mutants/overlay/operator
+	@$(GO_TEST) -count=1 -timeout 15m -tags probes -overlay $(BIN)/mutants/overlay/operator/overlay.json \
+	  -run '^TestMutants$$/$(RUN)' ./cmd/lockstep/internal/careless | $(REPORT)
 
 mutants-tla: simulator mutant-guest tla-checker ## check that trace validation rejects runs with a mutant
 	@LOCKSTEP_GUEST=$(BIN)/mutants/guest.wasm node tla/mutants.mjs --sim $(SIM) --out $(BIN)/tla-mutants

@@ -20,6 +20,7 @@ import (
 	"embed"
 	"fmt"
 	"io/fs"
+	"path"
 	"strings"
 )
 
@@ -48,17 +49,22 @@ type hunk struct{ old, new string }
 
 type newFile struct{ path, text string }
 
-//go:embed *.patch
+//go:embed *.patch operator/*.patch
 var patches embed.FS
 
-// All returns the mutants in the order of their names.
-func All() []Mutant {
-	names, _ := fs.Glob(patches, "*.patch") // the pattern is valid
+// All returns the simulator's mutants in the order of their names.
+func All() []Mutant { return load("*.patch") }
+
+// Operator returns the mutants that the careless-operator test must catch.
+func Operator() []Mutant { return load("operator/*.patch") }
+
+func load(pattern string) []Mutant {
+	names, _ := fs.Glob(patches, pattern) // the pattern is valid
 	all := make([]Mutant, len(names))
 	for i, name := range names {
 		text, err := patches.ReadFile(name)
 		if err == nil {
-			all[i], err = parse(strings.TrimSuffix(name, ".patch"), string(text))
+			all[i], err = parse(strings.TrimSuffix(path.Base(name), ".patch"), string(text))
 		}
 		if err != nil {
 			panic(err) // TestEachRuleAndOracleHasOneMutant finds it first

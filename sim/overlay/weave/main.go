@@ -17,14 +17,22 @@ func main() {
 	runtime := flag.String("runtime", "",
 		"also let waiting for a mutex count as idle in the runtime below this GOROOT, for the native simulator")
 	mutants := flag.Bool("mutants", false, "also apply the mutant patches")
+	operator := flag.Bool("operator-mutants", false, "also apply the mutant patches of the careless-operator test")
 	flag.Parse()
-	if err := run(*out, *runtime, *mutants); err != nil {
+	var selected []catalog.Mutant
+	if *mutants {
+		selected = catalog.All()
+	}
+	if *operator {
+		selected = append(selected, catalog.Operator()...)
+	}
+	if err := run(*out, *runtime, selected); err != nil {
 		fmt.Fprintln(os.Stderr, "weave:", err)
 		os.Exit(1)
 	}
 }
 
-func run(out, goroot string, mutants bool) error {
+func run(out, goroot string, mutants []catalog.Mutant) error {
 	root, err := os.Getwd()
 	if err != nil {
 		return err
@@ -40,8 +48,8 @@ func run(out, goroot string, mutants bool) error {
 		return err
 	}
 	o := overlay.New()
-	if mutants {
-		o, err = catalog.Weave(root, out, catalog.All())
+	if len(mutants) > 0 {
+		o, err = catalog.Weave(root, out, mutants)
 		if err != nil {
 			return err
 		}

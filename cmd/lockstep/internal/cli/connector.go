@@ -34,6 +34,8 @@ type Connector struct {
 	Label string
 	// TTL, if not 0, is the TTL of the default session.
 	TTL time.Duration
+	// Dial, if not nil, replaces client.Open. Tests use it to run commands on a simulated network.
+	Dial func(context.Context) (*client.Client, error)
 
 	// perCluster is set if the command concerns one cluster of a federation.
 	perCluster bool
@@ -105,6 +107,9 @@ func (conn *Connector) dial(ctx context.Context, connections int) (*client.Clien
 	}
 	ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
 	defer cancel()
+	if conn.Dial != nil {
+		return conn.Dial(ctx)
+	}
 	c, err := client.Open(ctx, append(options, client.WithEndpoints(conn.Target.Endpoints...))...)
 	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonVersion) {
 		if only := conn.Locate().Transport.Value; only != "" && only != "auto" {

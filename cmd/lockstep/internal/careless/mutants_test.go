@@ -1,0 +1,34 @@
+//go:build probes
+
+package careless
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/internal/testprobe"
+	"lockstep/sim/mutants/catalog"
+)
+
+// TestMutants needs the build of `make mutants-operator`.
+func TestMutants(t *testing.T) {
+	for _, m := range catalog.Operator() {
+		t.Run(m.Name, func(t *testing.T) {
+			for seed := *firstSeed; seed < *firstSeed+maxRuns; seed++ {
+				if violatedCheck(t, seed, m.Name) == m.Check {
+					require.Empty(t, violatedCheck(t, seed), "seed %d also fails without the mutant", seed)
+					t.Logf("caught by %s with seed %d", m.Check, seed)
+					return
+				}
+			}
+			t.Errorf("survived %d runs; it needs %s", maxRuns, m.Needs)
+		})
+	}
+}
+
+func violatedCheck(t *testing.T, seed int, mutants ...string) (check string) {
+	require.NoError(t, testprobe.Activate(mutants...))
+	t.Run("run", func(t *testing.T) { check = run(t, seed).violated })
+	return check
+}

@@ -1,0 +1,42 @@
+package careless
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// withInactiveCopy starts the clusters a and b, and then an empty b that the operator's
+// configuration points to.
+func withInactiveCopy(t *testing.T, script func(w *world, a *site)) {
+	inWorld(t, 1, func(w *world) {
+		w.configured = true
+		a, b := w.newSite("a"), w.newSite("b")
+		w.install(a, "new", nil)
+		w.install(b, "new", nil)
+		require.True(w.t, w.execute(newCommand(a, "routes activate a --first")).ok())
+		require.True(w.t, w.execute(newCommand(a, "routes add %s", b.address())).ok())
+		require.True(w.t, w.deploySettings(a))
+		b.partitioned = true
+		w.install(w.newSite("b"), "wiped", nil)
+		script(w, a)
+	})
+}
+
+func TestRevocationFailsWhileAPredecessorMayServe(t *testing.T) {
+	withInactiveCopy(t, func(w *world, a *site) {
+		revoke := newCommand(a, "acl revoke eve")
+		require.Equal(w.t, cli.ExitUnavailable, w.execute(revoke).code)
+		w.stopOldClusters()
+		require.True(w.t, w.activateAll(w.currentSites()))
+		require.True(w.t, w.execute(revoke).ok())
+	})
+}
+
+func TestACLChangeReachesAnInactiveCluster(t *testing.T) {
+	withInactiveCopy(t, func(w *world, a *site) {
+		require.True(w.t, w.execute(w.loadACL(a)).ok())
+	})
+}
