@@ -33,7 +33,9 @@ var (
 	issued = time.Date(1999, time.June, 1, 0, 0, 0, 0, time.UTC)
 )
 
-func (c credential) password() string { return "lockstep_" + c.passwordID + "_8f3a61c07be49d52a1e6f0937cd48b25" }
+func (c credential) password() string {
+	return "lockstep_" + c.passwordID + "_8f3a61c07be49d52a1e6f0937cd48b25"
+}
 
 // loadACL returns a command that loads the original ACL, which has no revocations.
 func (w *world) loadACL(at *site) command {
