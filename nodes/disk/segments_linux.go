@@ -2,6 +2,7 @@ package disk
 
 import (
 	"os"
+	"syscall"
 
 	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
@@ -60,4 +61,16 @@ func (s *segment) Sync() error {
 		return &os.PathError{Op: "sync", Path: s.Name(), Err: err}
 	}
 	return nil
+}
+
+// knownIntact is the fast path of verifyPath. Unlike stat, it requests no timestamps: since Linux
+// 6.13, reading them makes the next append update the inode.
+func knownIntact(path string, info os.FileInfo) bool {
+	const fields = unix.STATX_INO | unix.STATX_SIZE
+	var now unix.Statx_t
+	was, ok := info.Sys().(*syscall.Stat_t)
+	if !ok || unix.Statx(unix.AT_FDCWD, path, 0, fields, &now) != nil || now.Mask&fields != fields {
+		return false
+	}
+	return now.Ino == was.Ino && unix.Mkdev(now.Dev_major, now.Dev_minor) == was.Dev && int64(now.Size) >= was.Size
 }

@@ -56,6 +56,9 @@ func newTrackedFile(path string) (*trackedFile, error) {
 }
 
 func (f *trackedFile) verifyPath() error {
+	if knownIntact(f.path, f.info) {
+		return nil
+	}
 	switch now, err := os.Stat(f.path); {
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrDataLost, err)
