@@ -61,7 +61,7 @@ func TestSeverityDecidesWhichChecksFail(t *testing.T) {
 				assert.NoError(t, c.Node(victim).MayStop())
 				assert.Equal(t, failing, errors.Is(leader.MayStop(), nodes.ErrNoQuorum), "stopping another node")
 				assert.Equal(t, failing, errors.Is(leader.Remove(t.Context(), other), nodes.ErrNoQuorum), "removing another node")
-				assert.Equal(t, failing, errors.Is(leader.HandOver(t.Context(), "", victim), nodes.ErrUnresponsive), "transfer")
+				require.Equal(t, failing, errors.Is(leader.HandOver(t.Context(), "", victim), nodes.ErrUnresponsive), "transfer")
 				if failing {
 					c.Crash(other)
 					assert.ErrorIs(t, c.Node(victim).MayStop(), nodes.ErrNeeded)
