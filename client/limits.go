@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// ProtocolVersion is the version of the protocol that this client speaks.
-	ProtocolVersion = 6
+	ProtocolVersion = 7
 	// maxOutstanding is how many changing requests of one session may be unanswered. Further
 	// requests wait in the client. The service keeps as many answers.
 	maxOutstanding = 64

@@ -3,7 +3,7 @@ package engine
 import "fmt"
 
 // batchVersion is the first byte of every batch. Any change of the format needs a new number.
-const batchVersion = 7
+const batchVersion = 8
 
 // Lengths of the shortest encodings. They allow rejecting a count before memory is allocated for it.
 const (

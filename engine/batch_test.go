@@ -1,7 +1,9 @@
 package engine
 
 import (
-	"encoding/hex"
+	"flag"
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -75,7 +77,7 @@ func everyCommand() []Command {
 			Federation: "f", Cluster: "a", Clusters: routes.Clusters{{Name: "a", FormerAddresses: []string{"h"}}},
 		}},
 		&Spread{Request: r, Path: "/a"},
-		&Drain{Request: r, Range: rangeOf("/a@16+8"), To: "b", Number: 5, For: 1},
+		&Drain{Request: r, Range: rangeOf("/a@16+8"), To: "b", Number: 5, For: 1, Writable: true},
 		&TransferRange{Request: r, Number: 5, Digest: 6},
 		&AcceptRange{Request: r, Range: rangeOf("/a"), Number: 5, Digest: 6, Recopies: 7, AllowLoss: true},
 		&CopyValues{Request: r, Range: rangeOf("/a"), Number: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}}},
@@ -118,59 +120,23 @@ func TestBatchFormatIsPinned(t *testing.T) {
 			Request: Request{Session: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
 		},
 	}})
-	assert.Equal(t, "\x07\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
+	assert.Equal(t, "\x08\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
 }
 
+// After a change of batchVersion, delete the file and run the test with -rewrite.
 func TestCommandFormatsArePinned(t *testing.T) {
-	want := []string{
-		"0103026e3100",
-		"0203",
-		"0301020000000000000000000000000000000000000000000000000000000000098090dfc04a80a0d9e61d017002c3bc000000",
-		"0303000000000000000000000000000000000000000000000000000000000000008080f89492a5278080c58bc6d101017000000002070180808080802009",
-		"06808080808020ac02c80180808080208101",
-		"07030480a8d6b907",
-		"080304",
-		"090304",
-		"0a808080808020ac02c8018080808020810102042f612f6203018080c58bc6d10180e0ba84bf0300",
-		"0a808080808020ac02c8018080808020810102042f612f620580e0ba84bf03000000",
-		"0a808080808020ac02c8018080808020810102042f612f62060000000100028080400702042f612f63030000022f64060103",
-		"14808080808020ac02c80180808080208101022f6102030380e0ba84bf03808080808080808010",
-		"0b808080808020ac02c8018080808020810102042f612f628080808080808002",
-		"0c808080808020ac02c80180808080208101ab02",
-		"0d808080808020ac02c8018080808020810102042f612f6280808080808080020480e0ba84bf03",
-		"0e808080808020ac02c80180808080208101042f612f6280808080808080020300ff7601808080808080800101",
-		"0a808080808020ac02c8018080808020810102042f612f6205000000010100000000",
-		"10808080808020ac02c80180808080208101042f612f6280808080808080020100",
-		"10808080808020ac02c80180808080208101042f612f62070017746865206465706c6f796d656e7420697320737475636b",
-		"11808080808020ac02c801808080802081018080808080808002",
-		"15808080808020ac02c801808080802081010001026f2a012f1001012a0001020304f403000000020170008080808020017102316600808080808080800201",
-		"1804000000000000000000000000000000000000000000000000000000000000000170016c0168016b022f6205000001022f61030000010780e0ba84bf030201760109",
-		"18050000000000000000000000000000000000000000000000000000000000000000000000022f700602030000000000000000",
-		"1905000000000000000000000000000000000000000000000000000000000000000170022f700380e0ba84bf038080808080808080800107",
-		"1a05000000000000000000000000000000000000000000000000000000000000000170022f700300",
-		"160301",
-		"15808080808020ac02c80180808080208101000001012a0000000000f403ac020000000000",
-		"17808080808020ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
-		"1b06000000000000000000000000000000000000000000000000000000000000000170016c016802022f6103080001017680e0ba84bf0301022f620000010000000001",
-		"1c01660161",
-		"1d808080808020ac02c8018080808020810101660161",
-		"1e808080808020ac02c801808080802081010166010161020304010168",
-		"1f808080808020ac02c801808080802081010166016100090101610000000001012f000001610501",
-		"20808080808020ac02c80180808080208101022f61",
-		"21808080808020ac02c80180808080208101022f61100801620502",
-		"22808080808020ac02c801808080802081010506",
-		"23808080808020ac02c80180808080208101022f6100000501022f61017604017000000000000000",
-		"240170070000000000000000000000000000000000000000000000000000000000000001022f61016b0280a8d6b90704030101",
-		"2501700800000000000000000000000000000000000000000000000000000000000000022f61016b",
-		"260170022f61016901016e01680174010005",
-		"270170022f610169016e03",
-		"280170022f6101690100",
-		"23808080808020ac02c80180808080208101022f6100000001022f6100000001016b010280a8d6b907030400000000",
-	}
-	for i, c := range everyCommand() {
+	const file = "testdata/commands.txt"
+	var got []byte
+	for _, c := range everyCommand() {
 		head, data := AppendBatch(nil, Batch{}), AppendBatch(nil, Batch{Commands: []Command{c}})
-		assert.Equal(t, want[i], hex.EncodeToString(data[len(head):]), "%s", c.Kind())
+		got = fmt.Appendf(got, "%s: %x\n", c.Kind(), data[len(head):])
 	}
+	if _, err := os.Stat(file); err != nil && flag.Lookup("rewrite").Value.String() == "true" {
+		require.NoError(t, os.WriteFile(file, got, 0o600))
+	}
+	want, err := os.ReadFile(file)
+	require.NoError(t, err)
+	assert.Equal(t, string(want), string(got))
 }
 
 func TestDecodeBatchRejectsDamage(t *testing.T) {
@@ -185,18 +151,18 @@ func TestDecodeBatchRejectsDamage(t *testing.T) {
 		want error
 	}{
 		{"nothing", "", ErrCorrupt},
-		{"newer version", "\x08\x00\x00", ErrVersion},
+		{"newer version", "\x09\x00\x00", ErrVersion},
 		{"obsolete version", "\x04\x00\x01\x02\x01", ErrObsolete},
-		{"newer command", "\x07\x00\x01\x63\x00", ErrVersion},
-		{"bytes after the end", "\x07\x00\x00\x00", ErrCorrupt},
-		{"long form of a number", "\x07\x80\x00\x00", ErrCorrupt},
-		{"overflowing number", "\x07" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
-		{"time beyond the end of time", "\x07\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
-		{"more commands than bytes", "\x07\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
-		{"text longer than the bytes", "\x07\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
-		{"hash cut short", "\x07\x00\x01\x03\x01\x02", ErrCorrupt},
-		{"too many commands", "\x07\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
-		{"event number of more than 32 bits", "\x07\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
+		{"newer command", "\x08\x00\x01\x63\x00", ErrVersion},
+		{"bytes after the end", "\x08\x00\x00\x00", ErrCorrupt},
+		{"long form of a number", "\x08\x80\x00\x00", ErrCorrupt},
+		{"overflowing number", "\x08" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
+		{"time beyond the end of time", "\x08\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
+		{"more commands than bytes", "\x08\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
+		{"text longer than the bytes", "\x08\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
+		{"hash cut short", "\x08\x00\x01\x03\x01\x02", ErrCorrupt},
+		{"too many commands", "\x08\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
+		{"event number of more than 32 bits", "\x08\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := DecodeBatch([]byte(c.data))

@@ -17,7 +17,7 @@ import (
 const (
 	snapshotMagic = "LKSN"
 	// snapshotVersion identifies the format. Lower numbers belong to pre-release builds.
-	snapshotVersion = 25
+	snapshotVersion = 26
 	// maxRecordBytes bounds a record. The largest possible record is a lock with as many holders as
 	// the limits allow.
 	maxRecordBytes = 32 << 20

@@ -19,7 +19,7 @@ import (
 
 // A backup file has this format:
 //
-//	LOCKSTEP BACKUP 6       magic and format version, in a line of text
+//	LOCKSTEP BACKUP 7       magic and format version, in a line of text
 //	{"cluster":"orders",…}  the Header as JSON, in a line of text
 //	state                   as snapshotfile.Write writes it, compressed
 //	sum                     SHA-256 of everything before it, 32 bytes
@@ -28,7 +28,7 @@ import (
 // fields of the header.
 const (
 	magic   = "LOCKSTEP BACKUP "
-	version = 6
+	version = 7
 	// maxLine bounds the length of both lines.
 	maxLine = 1 << 20
 )

@@ -92,8 +92,8 @@ func TestFileWithAWrongByteIsRejected(t *testing.T) {
 func TestForeignAndNewerFilesSaySo(t *testing.T) {
 	data, _ := small(t)
 	requireDamaged(t, []byte("#!/bin/sh\necho hello\n"), "a script", 0, ErrForeign)
-	requireDamaged(t, bytes.Replace(data, []byte("BACKUP 6"), []byte("BACKUP 7"), 1), "format", 4, ErrVersion)
-	_, _, err := Read(bytes.NewReader(bytes.Replace(data, []byte("BACKUP 6"), []byte("BACKUP 7"), 1)))
+	requireDamaged(t, bytes.Replace(data, []byte("BACKUP 7"), []byte("BACKUP 8"), 1), "format", 4, ErrVersion)
+	_, _, err := Read(bytes.NewReader(bytes.Replace(data, []byte("BACKUP 7"), []byte("BACKUP 8"), 1)))
 	require.ErrorContains(t, err, "lockstepd 1")
 
 	// A later version may write a state that this one does not know, in the same format.
@@ -106,7 +106,7 @@ func TestForeignAndNewerFilesSaySo(t *testing.T) {
 
 func TestPreReleaseBackupsAreRejected(t *testing.T) {
 	data, _ := small(t)
-	old := bytes.Replace(data, []byte("BACKUP 6"), []byte("BACKUP 5"), 1)
+	old := bytes.Replace(data, []byte("BACKUP 7"), []byte("BACKUP 6"), 1)
 	requireDamaged(t, old, "format", 1, ErrVersion)
 	_, err := Check(bytes.NewReader(old))
 	require.ErrorContains(t, err, "restore it with that build")

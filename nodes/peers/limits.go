@@ -10,7 +10,7 @@ import (
 const (
 	// Version is the version of the protocol, between nodes and with clients. It only rises with a change that earlier
 	// versions cannot ignore.
-	Version = 6
+	Version = 7
 	// MaxHello is the maximum size of a Hello in bytes.
 	MaxHello = 8 << 10
 	// MaxClientFrame is the maximum size in bytes of a frame from a client, or from a node that

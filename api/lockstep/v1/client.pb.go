@@ -594,7 +594,7 @@ type Hello struct {
 	// With KIND_RELAY and KIND_PEER: the sending node and the intended receiver.
 	FromNode string `protobuf:"bytes,8,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	ToNode   string `protobuf:"bytes,9,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
-	// The sender's protocol version. This is version 6.
+	// The sender's protocol version. This is version 7.
 	Version uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// The cluster that the sender wants to reach, or empty for any cluster.
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`

@@ -51,11 +51,11 @@ func TestFileAppearsOnlyWhenItIsComplete(t *testing.T) {
 	file := filepath.Join(dir, "x.backup")
 	for name, bad := range map[string]func(io.Writer) error{
 		"the source fails": func(w io.Writer) error {
-			_, err := w.Write([]byte("LOCKSTEP BACKUP 6\n"))
+			_, err := w.Write([]byte("LOCKSTEP BACKUP 7\n"))
 			return errors.Join(err, errBroken)
 		},
 		"the source stops early": func(w io.Writer) error {
-			_, err := w.Write([]byte("LOCKSTEP BACKUP 6\n{}\n"))
+			_, err := w.Write([]byte("LOCKSTEP BACKUP 7\n{}\n"))
 			return err
 		},
 	} {

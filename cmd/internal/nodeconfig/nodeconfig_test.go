@@ -203,7 +203,7 @@ func TestMembersCountOnlyForANewNode(t *testing.T) {
 	require.NoError(t, os.Mkdir(l.Data, 0o700))
 	identity, err := json.Marshal(disk.Identity{Cluster: "dev", Node: "n1", Epoch: 1})
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(l.Data, "identity.json"), append([]byte(`{"format":7,`), identity[1:]...), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(l.Data, "identity.json"), append([]byte(`{"format":8,`), identity[1:]...), 0o600))
 	require.NoError(t, l.Validate())
 }
 
