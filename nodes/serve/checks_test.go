@@ -18,7 +18,8 @@ func whole() []*lockstepv1.ClientFrame {
 	h := &lockstepv1.RequestHeader{Session: 1, Sequence: 1}
 	secret, whatever := make([]byte, minSecret), int64(-1)
 	c := &lockstepv1.Consistency{StaleNs: &whatever}
-	root, clusters := &lockstepv1.Range{Prefix: "/"}, []*lockstepv1.FederatedCluster{{Name: "a", Addresses: []string{"a:1"}}}
+	root := &lockstepv1.Range{Prefix: "/"}
+	clusters := []*lockstepv1.FederatedCluster{{Name: "a", Addresses: []string{"a:1"}, FormerAddresses: []string{"a:2"}}, {Name: "b"}}
 	const failed = lockstepv1.RunState_RUN_STATE_FAILED
 	random, now := string(secret), fixedWall().Format(time.RFC3339)
 	return []*lockstepv1.ClientFrame{
@@ -61,7 +62,7 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: &lockstepv1.InitRoutes{Header: h, Federation: "f"}}},
 		{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: &lockstepv1.SetClusters{Header: h, Federation: "f", Clusters: clusters}}},
 		{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: h, Table: &lockstepv1.RouteTable{
-			Federation: "f", Cluster: "a", Clusters: clusters, Routes: []*lockstepv1.Route{{Range: root, Cluster: "a"}},
+			Federation: "f", Cluster: "a", Clusters: clusters, Routes: []*lockstepv1.Route{{Range: root, Cluster: "a", Number: 1, Source: "b"}},
 		}}}},
 		{Body: &lockstepv1.ClientFrame_ActivateCluster{ActivateCluster: &lockstepv1.ActivateCluster{Header: h, Table: &lockstepv1.RouteTable{
 			Federation: "f", Cluster: "a", Clusters: clusters, Routes: []*lockstepv1.Route{{Range: root, Cluster: "a"}},
