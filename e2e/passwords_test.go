@@ -61,7 +61,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 	assert.JSONEq(t, `{"passwords": []}`, run(0, "passwords list ci -o json"))
 	run(0, "passwords issue ci")
 	assert.Contains(t, run(0, "passwords revoke "+text), "revoked: password "+id)
-	assert.Contains(t, run(64, "passwords revoke 0123456789ab"), "no known credential matches")
+	assert.Contains(t, run(1, "passwords revoke 0123456789ab"), "no known credential matches")
 
 	var history string
 	harness.Eventually(t, "the audit log has the revocation", func() bool {

@@ -252,7 +252,7 @@ func wipedClusterNeedsCare(t *testing.T, a, b *harness.Cluster) {
 	exitsWith(t, b, 0, "status --wait 1m", "DOWN: cluster b is inactive")
 	exitsWith(t, b, 75, "routes init "+harness.FederationName, "routes activate")
 	exitsWith(t, b, 69, "runs --timeout 1s", "inactive")
-	exitsWith(t, a, 69, "status", "no cluster serves /far")
+	exitsWith(t, a, 69, "status", "no cluster serves .*/far")
 	exitsWith(t, a, 69, "lock /far/x --timeout 1s -- true", "lockstep routes")
 	exitsWith(t, a, 75, "routes sync", "routes activate b")
 	exitsWith(t, a, 75, "routes add "+b.Nodes[0].Address, "routes activate b")
