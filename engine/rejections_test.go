@@ -189,7 +189,8 @@ var rejections = []struct {
 	{"to move a range while another one leaves the cluster", draining + "drain b /y", nil, ReasonRoutes},
 	{
 		"to copy more values to a cluster than it has room for",
-		"limit locks=1; require-routes; cluster a there; activate a /:there:0; copy a /x number=9 /x/1:v:1 /x/2:v:2", nil, ReasonResourceExhausted,
+		"limit locks=1; require-routes; cluster a there; activate a /:there:0; copy a /x number=9 /x/1:v:1 /x/2:v:2",
+		nil, ReasonResourceExhausted,
 	},
 }
 

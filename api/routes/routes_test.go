@@ -113,7 +113,6 @@ func TestValidateRejectsMalformedTables(t *testing.T) {
 		},
 	} {
 		table := &Table{Federation: "f", Cluster: "x", Confirmed: true, Clusters: Clusters{{Name: "x"}}, Routes: Routes{
-
 			{Range: Range{Root, 0, 0}, Cluster: "x", Number: 0},
 			{Range: Range{"/a", 0, 16}, Cluster: "x", Number: 1},
 			{Range: Range{"/a", 16, 240}, Cluster: "x", Number: 2},

@@ -258,7 +258,7 @@ func savedRanges(table *routes.Table) []string {
 	ranges := []string{}
 	for _, route := range table.Routes.OwnedBy(table.Cluster) {
 		if !route.Pending() {
-			ranges = append(ranges, route.Range.String())
+			ranges = append(ranges, route.String())
 		}
 	}
 	return ranges

@@ -23,7 +23,9 @@ func TestText(t *testing.T) {
 }
 
 func TestShellArg(t *testing.T) {
-	for _, s := range []string{"/orders/eu-1", "n1.example.com:7411", "ann@example.com", "./data", "/prod/#state", "2030-01-01T00:00:00+01:00"} {
+	for _, s := range []string{
+		"/orders/eu-1", "n1.example.com:7411", "ann@example.com", "./data", "/prod/#state", "2030-01-01T00:00:00+01:00",
+	} {
 		assert.Equal(t, s, prose.ShellArg(s, "ARG"))
 	}
 	for _, s := range []string{"", "-rf", "--force", "@args", "=ls", "+x", "#state", "/a;b/#state", "/a\xff"} {
