@@ -115,6 +115,11 @@ func TestOraclesJudgeAcrossClusters(t *testing.T) {
 		{"a foreign grant", "path-ownership", "does not serve /x", func(f *federation) { f.change("b", history.ChangeGranted, 9, 8) }},
 		{"a held lock moves", "path-ownership", "gives /x away", func(f *federation) { f.routes("a", "b") }},
 		{"a lock delay moves", "path-ownership", "gives /x away", func(f *federation) { f.change("a", history.ChangeClosed, 5, 0); f.move() }},
+		{"a waiter stays behind", "path-ownership", "but has a waiter", func(f *federation) {
+			f.change("a", history.ChangeQueued, 0, 0)
+			f.move()
+			f.in("", settled)
+		}},
 		{"tokens rise", "fencing", "", func(f *federation) { f.change("b", history.ChangeGranted, 9, 5) }},
 		{"a low floor", "fencing", "below token 5", func(f *federation) { f.change("b", history.ChangeGranted, 9, 4) }},
 		{"the same token", "fencing", "token 5 after token 5", func(f *federation) { f.change("b", history.ChangeGranted, 5, 4) }},
