@@ -78,6 +78,7 @@ func listHistory(q *request) {
 // checkACLKnown returns nil if this node can say who has which permissions. After a start, a node may lack the access
 // control list until a leader tells it which entries are committed.
 func (s *Server) checkACLKnown() *lockstepv1.Problem {
+	s.RefreshLag()
 	if s.CaughtUp() || s.ACL() != nil {
 		return nil
 	}
