@@ -69,6 +69,7 @@ func TestStrangerGetsNothingFromAnyRequest(t *testing.T) {
 		for _, node := range []string{c.Leader(), c.Followers()[0]} {
 			c.Await(node+" knows the leader", func() bool { return c.Node(node).Ready() == nil })
 			a.move(node)
+			sleep(c, time.Second) // refills the request quota
 			for i := range body.Len() {
 				name := body.Get(i).Name()
 				try, listed := attacks[name]

@@ -116,7 +116,7 @@ func TestOraclesJudgeAcrossClusters(t *testing.T) {
 		{"a held lock moves", "path-ownership", "gives /x away", func(f *federation) { f.routes("a", "b") }},
 		{"a lock delay moves", "path-ownership", "gives /x away", func(f *federation) { f.change("a", history.ChangeClosed, 5, 0); f.move() }},
 		{"a waiter stays behind", "path-ownership", "but has a waiter", func(f *federation) {
-			f.change("a", history.ChangeQueued, 0, 0)
+			f.in("a", history.Entry{Changes: []history.Change{{Kind: history.ChangeQueued, Path: "/x", Waiter: 1}}})
 			f.move()
 			f.in("", settled)
 		}},
