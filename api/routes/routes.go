@@ -218,6 +218,11 @@ func (rs Routes) validate() error {
 		if err := r.Validate(); err != nil {
 			return err
 		}
+		if r.Pending() {
+			if err := ValidateName("cluster", r.Source); err != nil {
+				return err
+			}
+		}
 		begins := r.Prefix > previous.Prefix && r.First == 0 && previous.end() == Slots
 		continues := r.Prefix == previous.Prefix && r.First == previous.end()
 		if !begins && !continues || i == 0 && r.Prefix != Root || i == len(rs)-1 && r.end() != Slots {
