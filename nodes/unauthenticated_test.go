@@ -166,7 +166,7 @@ func TestRemovedNodeIsNoNodeAnyMore(t *testing.T) {
 			}
 		}
 		says := removed + " is not a member of cluster"
-		sleep(c, 2*time.Second)
+		sleep(c, 2250*time.Millisecond) // Raft forgets its leader within three heartbeat timeouts
 		require.ErrorContains(t, c.Node(removed).Ready(), says)
 		require.False(t, c.Node(removed).Problems().Has(health.NoLeader), "the others may have one")
 		<-relayed.Done() // its watches would wait forever
