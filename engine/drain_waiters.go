@@ -53,14 +53,14 @@ func (e *Engine) nestedInDrain(id SessionID, owner OwnerID) bool {
 	return false
 }
 
-func (e *Engine) wantsDraining(w *waiter) bool {
+func (e *Engine) needsDrainingRange(w *waiter) bool {
 	return slices.ContainsFunc(w.requested, func(r LockRequest) bool { return e.isDraining(r.Path) })
 }
 
 // meetsDrain reports whether a parked waiter could block a request. Outside the range, that takes a
 // waiter for locks on both sides.
 func (e *Engine) meetsDrain(w *waiter) bool {
-	if e.wantsDraining(w) {
+	if e.needsDrainingRange(w) {
 		return true
 	}
 	examined := 0
@@ -71,7 +71,7 @@ func (e *Engine) meetsDrain(w *waiter) bool {
 		}
 		for m := range queue.Blockers(p.mode).All() {
 			for other := range l.line.waiters.InMode(m, queue.Last) {
-				if e.wantsDraining(other) {
+				if e.needsDrainingRange(other) {
 					return true
 				}
 				examined += len(other.requested)
@@ -86,7 +86,7 @@ func (e *Engine) meetsDrain(w *waiter) bool {
 
 // mustPark reports whether the drain forbids granting a waiter.
 func (e *Engine) mustPark(w *waiter) bool {
-	return e.wantsDraining(w) && w.convert == 0 && !e.nestedInDrain(w.session, w.owner)
+	return e.needsDrainingRange(w) && w.convert == 0 && !e.nestedInDrain(w.session, w.owner)
 }
 
 // hasMoved reports whether a waiter needs a lock that the cluster no longer serves. A conversion

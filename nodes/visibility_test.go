@@ -21,10 +21,10 @@ import (
 	"lockstep/transport"
 )
 
-// plantedAudit is an audit log whose records have facts that only operators may read.
-type plantedAudit struct{ nodestest.Notes }
+// privateAudit is an audit log whose records have facts that only operators may read.
+type privateAudit struct{ nodestest.Notes }
 
-func (*plantedAudit) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
+func (*privateAudit) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
 	var text []byte
 	for i, r := range []audit.Record{
 		{Action: audit.Granted, Path: "/mine/1", Principal: "neighbor", Address: "private-address:1", Credential: "private-serial"},
@@ -42,28 +42,28 @@ func (*plantedAudit) Search(ctx context.Context, q audit.Query) (audit.Found, er
 
 // Requests are generated from the protocol, so a new one is covered without a change to this test.
 // Names with "hidden" need the read permission at their path, and those with "private" an operator.
-func TestNoRequestRevealsPlantedNames(t *testing.T) {
-	atLeaderAndFollower(t, nodestest.Config{Audit: new(plantedAudit)}, func(t *testing.T, c *nodestest.Cluster, node string) {
-		plantNames(t, c)
+func TestNoRequestRevealsHiddenNames(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{Audit: new(privateAudit)}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		addHiddenNames(t, c)
 		for principal, secret := range map[string]string{"tenant": "hidden-|private-", "auditor": "private-"} {
 			for name, responses := range sendEveryRequest(admit(t, c, node, principal)) {
 				assert.NotRegexp(t, secret, responses, "%s as %s", name, principal)
 			}
 		}
 		all := sendEveryRequest(admit(t, c, node, "ops"))
-		for name, planted := range map[protoreflect.Name]string{
+		for name, private := range map[protoreflect.Name]string{
 			"list_locks": "hidden-value", "list_waiters": "hidden-path", "list_leftovers": "hidden-principal", "list_runs": "hidden-host",
 			"get_run": "hidden-host", "explain": "hidden-path", "get_wait_graph": "hidden-path", "list_deadlocks": "hidden-path",
 			"list_sessions": "private-address", "list_history": "private-serial", "get_acl": "private-rule",
 		} {
-			assert.Contains(t, all[name], planted, "%s as an operator", name)
+			assert.Contains(t, all[name], private, "%s as an operator", name)
 		}
 	})
 }
 
 func TestHistoryGapsDoNotConfirmAGuessedPrincipal(t *testing.T) {
-	inCluster(t, nodestest.Config{Audit: new(plantedAudit)}, func(t *testing.T, c *nodestest.Cluster) {
-		plantNames(t, c)
+	inCluster(t, nodestest.Config{Audit: new(privateAudit)}, func(t *testing.T, c *nodestest.Cluster) {
+		addHiddenNames(t, c)
 		for reader, difference := range map[string]int{"tenant": 0, "auditor": 1} {
 			caller := admit(t, c, c.Leader(), reader)
 			gaps := func(guess string) int {
@@ -74,9 +74,9 @@ func TestHistoryGapsDoNotConfirmAGuessedPrincipal(t *testing.T) {
 	})
 }
 
-// plantNames links the tenant's locks to hidden ones: their holder waits for a hidden lock, and has
+// addHiddenNames links the tenant's locks to hidden ones: their holder waits for a hidden lock, and has
 // been in a deadlock over it.
-func plantNames(t *testing.T, c *nodestest.Cluster) {
+func addHiddenNames(t *testing.T, c *nodestest.Cluster) {
 	t.Helper()
 	ops := newGuest(t, c, "ops", c.Leader())
 	acl := aclFrame(ops, 0,

@@ -59,6 +59,6 @@ var (
 	withinPermissions = Promise{22, "permissions", "Nobody acts beyond their permissions."}
 	oneOwner          = Promise{23, "path-ownership", "In a federation, at most one cluster serves a path."}
 	heldLocksStay     = Promise{23, "path-ownership", "a held lock never moves"}
-	confirmedByAll    = Promise{23, "path-ownership", "A restored or wiped cluster serves no path until it has the " +
-		"tables of all others."}
+	confirmedByAll    = Promise{23, "path-ownership", "A restored or wiped cluster serves no path until " +
+		"`lockstep routes activate` gives it the tables of all others."}
 )

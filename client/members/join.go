@@ -137,7 +137,8 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 		if err != nil {
 			return nil, err
 		}
-		if err = m.start(ctx); err == nil {
+		err = m.start(ctx)
+		if err == nil {
 			return m, nil
 		}
 		_ = m.Grant().Release(ctx) // continues in the background if ctx has ended

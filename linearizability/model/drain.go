@@ -148,20 +148,20 @@ func (s *Service) holdsUpDrain(x *session, owner uint64) bool {
 	})
 }
 
-func (s *Service) wantsDraining(w *waiter) bool {
+func (s *Service) needsDrainingRange(w *waiter) bool {
 	return slices.ContainsFunc(w.requested, func(r history.LockRequest) bool { return s.drains(r.Path) })
 }
 
 // meetsDrain reports whether a request wants a draining lock, or conflicts with a waiter that does.
 func (s *Service) meetsDrain(w *waiter) bool {
-	return s.wantsDraining(w) || slices.ContainsFunc(those(s.waiting(), s.wantsDraining), func(o *waiter) bool {
+	return s.needsDrainingRange(w) || slices.ContainsFunc(those(s.waiting(), s.needsDrainingRange), func(o *waiter) bool {
 		return slices.ContainsFunc(w.places, func(p place) bool { return o.at(p.path) != 0 && goesFirst(p.mode, o.at(p.path)) })
 	})
 }
 
 // mustPark reports whether granting a request would give the draining range a new holder.
 func (s *Service) mustPark(w *waiter) bool {
-	return s.wantsDraining(w) && !s.holdsUpDrain(w.session, w.owner)
+	return s.needsDrainingRange(w) && !s.holdsUpDrain(w.session, w.owner)
 }
 
 // hasMoved reports whether a request waits for a lock that the cluster does not serve.

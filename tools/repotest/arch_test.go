@@ -136,7 +136,7 @@ var rules = []rule{
 
 	{"cmd", nil, ""},
 	{"cmd/internal", []string{}, "all binaries link these helpers"},
-	{"cmd/internal/acledit", []string{"client/...", "engine/..."}, "it edits access control lists, and prints nothing"},
+	{"cmd/internal/acledit", []string{"client/...", "engine/...", "transport/password"}, "it edits ACLs, and prints nothing"},
 	{"cmd/internal/backupfiles", []string{"api/...", "nodes/backup"}, "it keeps backups in files, and reaches no cluster"},
 	{"cmd/internal/nodeconfig", []string{
 		"cmd/internal/...", "internal/...", "nodes/...", "transport/...",
