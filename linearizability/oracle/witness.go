@@ -92,6 +92,8 @@ type witness struct {
 	byWait map[requestName][]*grantHistory
 	// forbidden holds the requests that stopped waiting because their principals lost the permission.
 	forbidden map[requestName]bool
+	// moved has the waiters that the log has ended because their lock moved to another cluster.
+	moved map[uint64]bool
 
 	// Reads, ordered by log position. next is the next one to check; checked ones may still have to
 	// be shown to be fresh.
@@ -181,6 +183,7 @@ func newWitness(log *history.Log) *witness {
 	w := &witness{
 		model: model.New(log.Header().Limits), aclHistory: newACLHistory(log), slowest: 1 - drift(log.Header()),
 		asked: map[callName]*asked{}, byWait: map[requestName][]*grantHistory{}, forbidden: map[requestName]bool{},
+		moved:     map[uint64]bool{},
 		byRequest: map[requestName][]*asked{}, executions: map[requestName][]execution{},
 		fates: map[uint64]*fate{}, calls: map[uint64]*operation{}, open: map[ownerName][]*operation{},
 		changing: map[ownerName][]*operation{}, grants: map[uint64]*grantHistory{}, lastPage: map[string]uint64{},
@@ -297,6 +300,9 @@ func (w *witness) changed(l history.Line, changes []history.Change) {
 		case history.ChangeWaitEnded:
 			if c.Reason == history.EndForbidden {
 				w.forbidden[requestName{session: c.Session, number: c.Sequence}] = true
+			}
+			if c.Reason == history.EndMoved {
+				w.moved[c.Waiter] = true
 			}
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
 			f.over = l.Seq

@@ -201,7 +201,8 @@ func (w *witness) requestReturned(l history.Line, op *operation) {
 	for _, a := range op.requests {
 		w.checked()
 		for _, x := range w.executions[nameOf(&a.command)] {
-			if a.asks(&x.command) && hasEffect(x.result) {
+			undone := x.result.Kind == history.ResultQueued && w.moved[x.result.Waiter]
+			if a.asks(&x.command) && hasEffect(x.result) && !undone {
 				w.contradicted(op, x.seq, x.result)
 			}
 		}
