@@ -119,7 +119,7 @@ func (s *Schedule) first(state *lockstepv1.ScheduledBackups) time.Duration {
 		s.Logger.Error("the directory for backups cannot be used", "error", err)
 	}
 	if len(files) == 0 {
-		return min(retryAfter, s.Every) // until the node takes part in its cluster
+		return min(retryAfter, s.Every) // until the node joins its cluster
 	}
 	last := len(files) - 1
 	state.LastFile, state.LastUnixNs = files[last], at[last].UnixNano()
