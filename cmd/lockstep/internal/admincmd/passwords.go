@@ -159,7 +159,8 @@ func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
 		out.Notef("the ACL is empty, so this password gives access to every lock and may have operator permissions. See `lockstep " +
 			"acl allow --help`.")
 	case !of.Some():
-		out.Notef("%s has no permissions yet. To grant them, run: lockstep acl allow %s PATH", who, prose.ShellArg(p.Principal, "PRINCIPAL"))
+		out.Notef("%s has no permissions yet. To grant them, run: lockstep acl allow %s PATH acquire",
+			who, prose.ShellArg(p.Principal, "PRINCIPAL"))
 	case of.Operator():
 		out.Notef("%s is an operator, so anyone with this password can change permissions and issue passwords.", who)
 	}
