@@ -4,7 +4,7 @@ set -euo pipefail
 shopt -s nullglob nocaseglob
 export LC_ALL=C
 
-echo 'The programs of Lockstep contain these modules, unchanged. "go mod download MODULE@VERSION" fetches the source of each.'
+echo 'The Lockstep binaries include these unmodified modules. To get their source, run "go mod download MODULE@VERSION".'
 echo "They also contain Go's runtime and standard library, which have the same license as golang.org/x/sys."
 
 format='{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}'
