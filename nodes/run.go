@@ -61,7 +61,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer loops.Wait()
 	loops.Go(func() { n.tracker.Run(serving, n.electable(raft)) })
 	loops.Go(func() { watcher.Run(serving) })
-	loops.Go(func() { n.watchDisk(serving, raft) })
+	loops.Go(func() { n.resignWhenSlow(serving, raft) })
 	loops.Go(func() { n.followMembers(serving, raft) })
 	loops.Go(func() { n.keepMembers(serving, raft) })
 	loops.Go(func() { n.compareReplicas(serving, raft) })

@@ -69,6 +69,8 @@ type Config struct {
 	HostProblems func(name string) health.Problems
 	// Stores returns a node's stores. If it is nil, each node gets new in-memory stores.
 	Stores func(name string) raftwire.Stores
+	// WrapNetwork, if not nil, replaces a node's network before each start.
+	WrapNetwork func(name string, network transport.Network) transport.Network
 	// Clocks is shared by all nodes and the network. It defaults to the system clocks.
 	Clocks clocks.Clocks
 	// Applied, if not nil, receives every entry that any of the nodes applies. The nodes call it
@@ -287,8 +289,12 @@ func (c *Cluster) deps(m *member) nodes.Deps {
 	if c.cfg.HostProblems != nil {
 		hostProblems = func() health.Problems { return c.cfg.HostProblems(m.name) }
 	}
+	network := c.network(m.host, simnet.AsNode(m.id))
+	if c.cfg.WrapNetwork != nil {
+		network = c.cfg.WrapNetwork(m.name, network)
+	}
 	return nodes.Deps{
-		Network: c.network(m.host, simnet.AsNode(m.id)),
+		Network: network,
 		Stores:  stores,
 		Clocks:  c.clocks,
 		Rand:    rand.New(rand.NewPCG(c.rand.Uint64(), c.rand.Uint64())),

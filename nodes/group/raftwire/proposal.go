@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -37,7 +38,7 @@ func (r *Raft) Propose(data []byte, note ...byte) *Proposal {
 		p.settle(nil, 0, 0, fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, size, r.cfg.MaxEntry))
 		return p
 	}
-	if !r.pending.add(p) {
+	if !r.pending.add(p, r.deps.Clocks.Mono.Now()) {
 		p.settle(nil, 0, 0, fmt.Errorf("%w: %w", ErrNotLeader, ErrStopped))
 		return p
 	}
@@ -118,21 +119,22 @@ func (p *Proposal) Term() uint64 {
 type pending struct {
 	mu     sync.Mutex
 	closed bool
-	all    map[*Proposal]struct{}
+	// all maps each proposal to the time it was submitted.
+	all map[*Proposal]time.Time
 	// ended is closed when Raft has stopped.
 	ended chan struct{}
 }
 
-func (p *pending) add(one *Proposal) bool {
+func (p *pending) add(one *Proposal, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return false
 	}
 	if p.all == nil {
-		p.all = make(map[*Proposal]struct{})
+		p.all = make(map[*Proposal]time.Time)
 	}
-	p.all[one] = struct{}{}
+	p.all[one] = now
 	return true
 }
 
@@ -140,6 +142,16 @@ func (p *pending) remove(one *Proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.all, one)
+}
+
+// longestWait returns the age of the oldest proposal, or 0 if there is none.
+func (p *pending) longestWait(now time.Time) (longest time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, submitted := range p.all {
+		longest = max(longest, now.Sub(submitted))
+	}
+	return longest
 }
 
 func (p *pending) close() {

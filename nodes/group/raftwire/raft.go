@@ -23,6 +23,7 @@ type Raft struct {
 	snapshots *snapshotStore
 	transfers *transfers
 	pending   pending
+	commits   *commitTimes
 	changes   chan struct{}
 	// announced is set when a new leader contacts this node while its disk is slow.
 	announced atomic.Pointer[announcement]
@@ -52,6 +53,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		settled:   make(chan struct{}, 1),
 		stopped:   make(chan struct{}),
 		pending:   pending{ended: make(chan struct{})},
+		commits:   newCommitTimes(cfg.HeartbeatTimeout),
 	}
 	r.log.overdueAfter = cfg.HeartbeatTimeout
 	var err error
@@ -83,6 +85,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		timeouts: queueTimeouts{call: cfg.CallTimeout, appends: cfg.AppendTimeout, install: cfg.RestoreTimeout, disk: cfg.LeaderLease / 4},
 		repeats:  repeats{bound: cfg.MaxInstalls},
 	})
+	r.transport.onHeartbeat = r.sampleCommits
 	r.raft, err = raft.NewRaft(cfg.raft(deps), r.fsm, r.log, r.stable, r.snapshots, r.transport)
 	if err != nil {
 		r.transport.Close()

@@ -38,6 +38,8 @@ type Transport struct {
 	dispatcher   *dispatcher
 	pool         pool
 	heartbeats   heartbeatSchedule
+	// onHeartbeat is called before each heartbeat is sent.
+	onHeartbeat func(term uint64)
 	// transferring counts in-progress Raft.Transfer calls. Pipelines do not go idle while it is nonzero.
 	transferring atomic.Int64
 	// resigned is the last term for which Raft.Resign was called, or 0.
@@ -89,6 +91,7 @@ func (t *Transport) AppendEntries(
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
 	if isHeartbeat(request) {
 		t.awaitBeat(string(id))
+		t.onHeartbeat(request.Term)
 		err := t.pool.call(call{string(id), classHeartbeat, t.cfg.CallTimeout}, encode, response)
 		if err == nil && response.Term > request.Term {
 			t.dispatcher.log.changed.notify() // wake the pipeline, since Raft ignores the term in heartbeat responses
