@@ -378,7 +378,7 @@ func TestClusterExactlyOnceThroughCuts(t *testing.T) {
 		stopWatching()
 		<-watched
 		assert.Len(t, used, workers*rounds)
-		assert.Len(t, grants, workers*rounds, "no grant but those that were answered")
+		assert.Len(t, grants, workers*rounds, "every grant was reported to a client")
 		for token := range used {
 			assert.Equal(t, 1, grants[token], "token %d", token)
 			assert.Equal(t, 1, ends[token], "token %d", token)
@@ -396,7 +396,7 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 		require.NoError(t, err)
 		c.Prepare(nodestest.Extra{Host: "n4"})
 		c.Restart("n4")
-		c.Await("the replica takes part", func() bool { return c.Node("n4").Ready() == nil })
+		c.Await("the replica has joined", func() bool { return c.Node("n4").Ready() == nil })
 
 		for name, prefers := range map[string]bool{"prefers it": true, "prefers the leader": false} {
 			reader, _ := c.connect(t, func(cfg *client.Config) {

@@ -25,7 +25,7 @@ func TestBreakerOpensInAnOutage(t *testing.T) {
 				}
 			}
 		},
-		"no answer": func(c *cluster, node, host string) { c.Net().Partition(node, host) },
+		"no response": func(c *cluster, node, host string) { c.Net().Partition(node, host) },
 	} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { breakerOpens(t, outage) }) })
 	}

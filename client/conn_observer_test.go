@@ -151,7 +151,7 @@ func TestObserverSeesHeartbeatSendTimes(t *testing.T) {
 			assert.Equal(t, session.ID(), SessionID(a.Session))
 			assert.Equal(t, 5*time.Second, a.TTL)
 			assert.Equal(t, 2*time.Second, a.Grace)
-			assert.Equal(t, 10*time.Millisecond, n.ackedAt[i]-a.Sent, "the sending, not the answer")
+			assert.Equal(t, 10*time.Millisecond, n.ackedAt[i]-a.Sent, "must be the send time, not the response time")
 			if i > 0 {
 				assert.Equal(t, clienthooks.AcknowledgedHeartbeat, a.What)
 				assert.Greater(t, a.Sent, n.acks[i-1].Sent)
@@ -227,7 +227,7 @@ func TestResponseRacesWithCancellation(t *testing.T) {
 		assert.Equal(t, "/b", g.Path())
 		s.net.CutConnections("c", "n1") // force a state fetch, which includes the dropped response
 		pass(5 * time.Second)
-		assert.Zero(t, s.holders("/a"), "what was given up is given back")
+		assert.Zero(t, s.holders("/a"), "an abandoned grant is released")
 		assert.Equal(t, 1, s.holders("/b"))
 		s.exactlyOnce(t)
 	})

@@ -74,7 +74,7 @@ func TestLeaseValidityStartsAtSendTime(t *testing.T) {
 		assert.False(t, l.Held())
 		require.ErrorIs(t, l.Extend(t.Context(), time.Minute), client.ErrLost)
 		_, err = h.client.AcquireLease(t.Context(), client.LeaseRequest{Path: "/b", TTL: 100 * time.Millisecond})
-		require.ErrorIs(t, err, client.ErrLost, "it ends before the answer arrives")
+		require.ErrorIs(t, err, client.ErrLost, "the lease expires before the response arrives")
 	})
 }
 

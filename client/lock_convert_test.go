@@ -107,7 +107,7 @@ func TestCancelledUpgradeIsWithdrawn(t *testing.T) {
 		require.ErrorIs(t, err, client.ErrTimeout)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.NoError(t, mine.Release(t.Context()))
-		require.NoError(t, other.Upgrade(t.Context(), client.WithWait(0)), "nobody waits any more")
+		require.NoError(t, other.Upgrade(t.Context(), client.WithWait(0)), "no waiters remain")
 	})
 }
 

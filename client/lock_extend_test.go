@@ -99,7 +99,7 @@ func TestExtendIsIdempotentOnLostResponse(t *testing.T) {
 		impatient, giveUp := context.WithCancel(t.Context())
 		mono.AfterFunc(500*time.Millisecond, giveUp)
 		require.ErrorIs(t, h.grant.Extend(impatient, 2*time.Minute), client.ErrOutcomeUnknown)
-		assert.Equal(t, until, h.grant.HeldUntil(), "without an answer, the old end counts")
+		assert.Equal(t, until, h.grant.HeldUntil(), "without a response, the old expiry applies")
 		h.cutOff(h.host)
 		h.delay(time.Millisecond, time.Millisecond)
 		<-mono.After(40 * time.Second) // the connection breaks
@@ -121,8 +121,8 @@ func TestLateExtensionsFail(t *testing.T) {
 		request, response, hold time.Duration
 		want                    error
 	}{
-		"the request arrives after the end":    {2 * time.Second, time.Millisecond, time.Minute, client.ReasonNotHeld},
-		"the answer arrives after the new end": {time.Millisecond, 3 * time.Second, 2 * time.Second, client.ErrLost},
+		"the request arrives after the end":     {2 * time.Second, time.Millisecond, time.Minute, client.ReasonNotHeld},
+		"response arrives after the new expiry": {time.Millisecond, 3 * time.Second, 2 * time.Second, client.ErrLost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTimedHolder(t, func(t *testing.T, h timedHolder) {

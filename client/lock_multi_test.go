@@ -152,7 +152,7 @@ func TestMultiLockCanceledTooLate(t *testing.T) {
 		require.ErrorIs(t, err, client.ErrHeld)
 		c.Net().HealAll()
 		_, err = holder.Locks(several("/a", "/b", "/c")).Acquire(t.Context(), client.WithWait(20*time.Second))
-		require.NoError(t, err, "all three were given back")
+		require.NoError(t, err, "all three were released")
 		require.NoError(t, waiting.End(t.Context()))
 	})
 }
@@ -183,7 +183,7 @@ func TestAbandonedAfterHoldExpiry(t *testing.T) {
 
 // One lock is revoked before the client receives the grants.
 func TestMultiLockMissedLossEvent(t *testing.T) {
-	require.NoError(t, afterOneIsLostUnheard(t), "the others are given back before the caller is told")
+	require.NoError(t, afterOneIsLostUnheard(t), "the others are released before the caller is notified")
 }
 
 // afterOneIsLostUnheard revokes one lock in a multi-lock request before the client receives the

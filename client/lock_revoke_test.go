@@ -60,7 +60,7 @@ func TestRevocationIsFoundInTheState(t *testing.T) {
 		pass(g.Session().Grace())
 		assert.Equal(t, 0, s.holders("/a"))
 		pass(10 * time.Second)
-		assert.Equal(t, 1, *responses, "answered once")
+		assert.Equal(t, 1, *responses, "exactly one response")
 	})
 }
 

@@ -208,7 +208,7 @@ func TestRouting_CacheIsCorrectIfNodeMissesMove(t *testing.T) {
 		f.set(writer, "/orders/2", "new")
 		require.Equal(t, "old", value("/orders/1/x"), "the watch has missed the move")
 		require.NoError(t, errOf(k.List(ctx, "/orders/1")))
-		require.Equal(t, "new", value("/orders/1/x"), "answers never go back")
+		require.Equal(t, "new", value("/orders/1/x"), "reads are monotonic")
 		f.sleep(cache.DefaultBound)
 		require.Equal(t, "new", value("/orders/2"))
 		require.NoError(t, k.Sync(ctx))

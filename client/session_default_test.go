@@ -75,7 +75,7 @@ func TestCloseReleasesLocks(t *testing.T) {
 		began := c.Clocks().Mono.Now()
 		_, err = other.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
-		assert.Less(t, c.Clocks().Mono.Since(began), time.Second, "nobody waits for the TTL")
+		assert.Less(t, c.Clocks().Mono.Since(began), time.Second, "must not wait for the TTL")
 		_, err = one.Acquire(t.Context(), "/b")
 		require.ErrorIs(t, err, client.ReasonClosed)
 	})

@@ -114,8 +114,8 @@ func TestResponseAfterCancellation(t *testing.T) {
 		hold time.Duration
 		want error
 	}{
-		"the grant is given back": {time.Hour, ErrTimeout},
-		"the grant has ended":     {50 * time.Millisecond, ErrLost},
+		"the grant is released": {time.Hour, ErrTimeout},
+		"the grant has ended":   {50 * time.Millisecond, ErrLost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T) {

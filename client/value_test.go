@@ -44,7 +44,7 @@ func TestHolderWritesValue(t *testing.T) {
 		assert.Greater(t, second, first)
 		assert.Equal(t, "mine", read())
 		_, err = others.SetValue(t.Context(), "/a", []byte("helper"), client.ForToken(g.Token()), client.UntilReleased())
-		require.NoError(t, err, "whoever is told the token may write")
+		require.NoError(t, err, "any client with the token may write")
 		_, err = g.SetValue(t.Context(), []byte("late"), client.IfVersion(second))
 		require.ErrorIs(t, err, client.ReasonValueChanged)
 

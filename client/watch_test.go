@@ -249,7 +249,7 @@ func TestSlowWatchIsHaltedAndMissesNothing(t *testing.T) {
 		const all = 2*MaxWatchBuffer + 100
 		w.happen(all)
 		synctest.Wait()
-		assert.Len(t, quick, all, "nobody waits for the slow one")
+		assert.Len(t, quick, all, "a slow watcher does not block others")
 		close(hold)
 		synctest.Wait()
 		cancel()
@@ -314,7 +314,7 @@ func TestWatchOverLimitIsIsolated(t *testing.T) {
 		done := collect(ctx, c.Client, func(Event) { seen++ })
 		w.happen(1)
 		synctest.Wait()
-		assert.Equal(t, 1, seen, "there is room again")
+		assert.Equal(t, 1, seen, "capacity is available again")
 		cancel()
 		require.NoError(t, <-done)
 	})

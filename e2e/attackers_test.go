@@ -63,7 +63,7 @@ var attacks = []attack{
 	{name: "requests and listings", permissions: "acquire,value", run: (*hostile).floods},
 	{name: "random requests", run: (*hostile).random},
 	{name: "requests for deep paths", permissions: "acquire", run: (*hostile).deepPaths},
-	{name: "queues and unread answers", permissions: "acquire", run: (*hostile).queues},
+	{name: "queues and unread responses", permissions: "acquire", run: (*hostile).queues},
 	{name: "large listings", permissions: "acquire", run: (*hostile).listings, prepares: true},
 	{name: "states of sessions", permissions: "acquire", run: (*hostile).states, prepares: true},
 	{name: "searches for deadlocks", permissions: "acquire", run: (*hostile).deadlocks, prepares: true},
@@ -90,7 +90,7 @@ var attacks = []attack{
 	{name: "useless frames over TCP", run: (*hostile).uselessFrames},
 	{name: "gateway: frames of HTTP2", run: (*hostile).http2Frames, gateways: true},
 	{name: "gateway: costly bodies", run: (*hostile).costlyBodies, gateways: true},
-	{name: "gateway: silent sockets", run: (*hostile).silentSockets, gateways: true},
+	{name: "gateway: idle sockets", run: (*hostile).silentSockets, gateways: true},
 	{name: "gateway: Redis pipelines", run: (*hostile).redisPipelines, gateways: true},
 	{name: "five at once", permissions: "admin", together: []string{
 		"random requests", "requests for deep paths", "locks and values left behind", "watches", "handshakes",

@@ -253,7 +253,7 @@ func killedLockTakesCommandAlong(t *testing.T, c *harness.Cluster) {
 	assert.Len(t, left(), 1, "the control socket")
 	p.Signal(t, syscall.SIGKILL)
 	harness.Eventually(t, "the death of the command and its child", func() bool { return !anyRuns(t, pids) })
-	harness.Eventually(t, "an empty folder for temporary files", func() bool { return len(left()) == 0 })
+	harness.Eventually(t, "an empty temporary directory", func() bool { return len(left()) == 0 })
 }
 
 // holdWithChild holds the lock with a command that has a child. Both ignore signals. It returns

@@ -50,7 +50,7 @@ func TestFullDiskHaltsTheNode(t *testing.T) {
 	pair()
 
 	n1.Start(t)
-	assert.Equal(t, 73, n1.Process.Wait(t), "it does not start without room")
+	assert.Equal(t, 73, n1.Process.Wait(t), "the node does not start on a full disk")
 	require.NoError(t, os.Remove(filler))
 	n1.Start(t)
 	c.WaitServing(t, n1)

@@ -48,7 +48,7 @@ func handles(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, "/cli/short", variables["LOCKSTEP_PATH"])
 	assert.NotEmpty(t, variables["LOCKSTEP_TOKEN"])
 	code, out = c.Run(t, "lock", "/cli/short", "--wait", "20s", "--", "true")
-	assert.Equal(t, 0, code, "nobody renewed it: %s", out)
+	assert.Equal(t, 0, code, "the lease was not renewed: %s", out)
 	code, out = c.Run(t, "renew", variables["LOCKSTEP_HANDLE"])
 	assert.Equal(t, 76, code, out)
 
@@ -62,7 +62,7 @@ func handles(t *testing.T, c *harness.Cluster) {
 	asking.Signal(t, syscall.SIGINT)
 	assert.Equal(t, 128+2, asking.Wait(t))
 	code, out = c.Run(t, "release", "/cli/left", "--force", "--timeout", "1s")
-	assert.Equal(t, 75, code, "nobody can be asked: %s", out)
+	assert.Equal(t, 75, code, "no node is reachable: %s", out)
 	assert.Contains(t, out, "lockstep release /cli/left --force --now")
 	code, out = c.Run(t, "release", "/cli/left", "--force", "--now")
 	assert.Equal(t, 0, code, out)

@@ -117,5 +117,5 @@ func TestHistoryRecordsLockBreaker(t *testing.T) {
 	c.WaitServing(t, c.Nodes...)
 	after := history(t, c, "/deploy", "--exact")
 	assert.Equal(t, before, after.Records)
-	assert.Equal(t, first, check(history(t, c, "/deploy", "--action", "broken")), "the time is that of the event, not of the replay")
+	assert.Equal(t, first, check(history(t, c, "/deploy", "--action", "broken")), "must be the event time, not the replay time")
 }

@@ -177,7 +177,7 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 	client := "export LOCKSTEP_CONFIG=$PWD/operator/client.yaml; "
 	m.run(t, client+"lockstep status --wait 1m")
 
-	t.Run("backups, token and audit folder", func(t *testing.T) {
+	t.Run("backups, token and audit directory", func(t *testing.T) {
 		m.run(t, block(t, page, "## Schedule backups", "sh"))
 		m.run(t, block(t, page, "## Expose the metrics", "sh"))
 		m.run(t, "install -d -o lockstep -m 700 /srv/audit")
@@ -230,15 +230,15 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 
 	// The check must report resources that root can access but the service user cannot.
 	for name, c := range map[string]struct{ prepare, option, says string }{
-		"folder of root": {
+		"root-owned directory": {
 			"install -d -m 700 /srv/mine", "audit: {directory: /srv/mine}", "audit.directory: the user lockstep cannot write to /srv/mine",
 		},
 		"backups of root": {"install -d -m 700 /srv/roots", "backup: {directory: /srv/roots}", "chown -R lockstep /srv/roots"},
-		"folder in a closed one": {
+		"inaccessible parent directory": {
 			"install -d -m 700 /srv/closed; install -d -o lockstep /srv/closed/a", "data: /srv/closed/a", "chmod o+x /srv/closed)",
 		},
-		"folder in a home":  {"install -d -o lockstep /home/backups", "backup: {directory: /home/backups}", "cannot access /home"},
-		"folder below /etc": {"install -d -o lockstep /etc/backups", "backup: {directory: /etc/backups}", "this location is read-only"},
+		"under /home": {"install -d -o lockstep /home/backups", "backup: {directory: /home/backups}", "cannot access /home"},
+		"under /etc":  {"install -d -o lockstep /etc/backups", "backup: {directory: /etc/backups}", "this location is read-only"},
 		"temporary audit log": {
 			"true", "audit: {directory: /var/tmp/audit}", "audit.directory: /var/tmp/audit is in a temporary directory",
 		},

@@ -52,7 +52,7 @@ func TestMembersApply(t *testing.T) {
 	require.False(t, mayStop(n1, "1s"))
 	c.Wipe(t, n3)
 	n3.Start(t)
-	harness.Eventually(t, "the empty node to answer", func() bool { return c.Status(n3) != nil })
+	harness.Eventually(t, "the empty node to respond", func() bool { return c.Status(n3) != nil })
 	require.Contains(t, c.Must(t, apply(n1, n2, n3)...), "n3 is running on an empty disk")
 	require.True(t, mayStop(n1, "30s"))
 

@@ -45,7 +45,7 @@ func avoidsSelfDeadlock(t *testing.T, c *harness.Cluster) {
 		other.Send("")
 		assert.ElementsMatch(t, []int{0, 75}, []int{one.Wait(t), other.Wait(t)}, one.Output()+other.Output())
 	})
-	t.Run("permits that others give back", func(t *testing.T) {
+	t.Run("permits released by others", func(t *testing.T) {
 		other := c.CLI(t, "lock", "/cli/permits", "--permits", "1/2", "--", "sh", "-c", "echo holding; sleep 600")
 		other.Line(t, "holding")
 		outer := c.CLI(t, "lock", "/cli/permits", "--permits", "1/2", "--", lockstep, "lock", "/cli/permits", "--permits", "1/2", "--", "true")

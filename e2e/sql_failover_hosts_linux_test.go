@@ -153,7 +153,7 @@ func (p *dbPair) lost(t *testing.T, h *dbHost) (n int) {
 	ids := pq.Int64Array(slices.Clone(p.acknowledged))
 	p.mu.Unlock()
 	require.NotEmpty(t, ids)
-	awaitFailover(t, h.name+" to answer", func() bool {
+	awaitFailover(t, h.name+" to respond", func() bool {
 		return h.db.QueryRow("SELECT count(*) FROM (SELECT unnest($1::bigint[]) EXCEPT TABLE commits) AS lost", ids).Scan(&n) == nil
 	})
 	return n

@@ -39,7 +39,7 @@ func TestDatabaseFailoverExample(t *testing.T) {
 		run(name+" during promotion", func(t *testing.T) { pair(t).survivesAt(t, promotionSteps, frozen) })
 		run(name+" while it takes a standby", func(t *testing.T) { pair(t).survivesAt(t, adoptionSteps, frozen) })
 	}
-	run("primary killed, frozen and cut off", func(t *testing.T) { pair(t).replacesPrimary(t) })
+	run("primary killed, frozen and partitioned", func(t *testing.T) { pair(t).replacesPrimary(t) })
 	run("deposed primary, stale standby, crashes", func(t *testing.T) {
 		p := pair(t)
 		assert.Zero(t, p.deposedPrimaryLoss(t))

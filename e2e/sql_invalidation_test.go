@@ -48,7 +48,7 @@ func TestInvalidationExample(t *testing.T) {
 		}
 	}
 	cases.Go(func() {
-		t.Run("server cut off", func(t *testing.T) {
+		t.Run("server partitioned", func(t *testing.T) {
 			r := newRow(t, program)
 			r.cluster, r.transport = harness.StartCluster(t, harness.Options{Nodes: 1, Relayed: true}), "tcp"
 			s := r.serve(t, nil)
@@ -129,7 +129,7 @@ func (s rowServer) get() string {
 // awaitCached waits until the server responds without querying the database.
 func (s rowServer) awaitCached(t *testing.T) {
 	t.Helper()
-	harness.Eventually(t, "an answer from memory", s.isCached)
+	harness.Eventually(t, "a cached response", s.isCached)
 }
 
 func (s rowServer) isCached() bool {

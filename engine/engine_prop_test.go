@@ -93,7 +93,7 @@ func noDeadlockStands(t require.TestingT, e *Engine) {
 			other := g.nodes[g.edges[k].from].waiter
 			newest = newest && (other == nil || other.id <= w.id)
 		}
-		require.True(t, len(cycle) == 0 || !newest, "waiter %d closed a cycle of %d, and nobody broke it", w.id, len(cycle))
+		require.True(t, len(cycle) == 0 || !newest, "waiter %d closed a cycle of %d that was not broken", w.id, len(cycle))
 	}
 }
 

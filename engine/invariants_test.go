@@ -123,10 +123,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 				&waiter{id: e.lastWaiter, session: 3, owner: 5, age: 1, requested: requested, places: e.places(nil, requested)})
 			of(e, 3).endedWaits = nil
 		}},
-		{"NoWaiterForgotten", "nobody woke the waiter", func(e *Engine) {
+		{"NoWaiterForgotten", "waiter not woken", func(e *Engine) {
 			reopenAll(e, "/c")
 		}},
-		{"NoWaiterForgotten", "nobody woke the conversion", func(e *Engine) {
+		{"NoWaiterForgotten", "conversion not woken", func(e *Engine) {
 			addConversion(e, held(e, "/b"), Shared)
 			held(e, "/b").mode = IntentShared
 		}},
@@ -137,11 +137,11 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			l := get(e, "/c")
 			l.line.waiters.Leave(e.generation, firstWaiter(l).key)
 		}},
-		{"WaitersInTheirQueues", "where nobody waits", func(e *Engine) { get(e, "/c").line = nil }},
+		{"WaitersInTheirQueues", "missing queue", func(e *Engine) { get(e, "/c").line = nil }},
 		{"WaitersInTheirQueues", "stuck nowhere", func(e *Engine) { firstWaiter(get(e, "/c")).stuck = place{} }},
 		{"WaitersInTheirQueues", "not found where it is stuck", func(e *Engine) { firstWaiter(get(e, "/c")).class.mode = 0 }},
 		{"WaitersInTheirQueues", "stuck where nothing is", func(e *Engine) { reopenAll(e, "/c") }},
-		{"ConversionsOfHolders", "of nobody's grant", func(e *Engine) { addConversion(e, held(e, "/b"), Exclusive).convert = 1 }},
+		{"ConversionsOfHolders", "unknown grant", func(e *Engine) { addConversion(e, held(e, "/b"), Exclusive).convert = 1 }},
 		{"ConversionsOfHolders", "to what is held", func(e *Engine) { addConversion(e, held(e, "/b"), IntentShared) }},
 		{"ConversionsOfHolders", "two in each other's way", func(e *Engine) {
 			add(e, "/b", 3, Shared)
@@ -166,7 +166,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"RevocationsAreAnswerable", "a revocation that the grant has not", func(e *Engine) {
 			of(e, 3).own.revocations.Insert(e.generation, 1, held(e, "/b").token)
 		}},
-		{"NobodysArePersistent", "a grant that nobody was to keep", func(e *Engine) {
+		{"NobodysArePersistent", "non-persistent orphaned grant", func(e *Engine) {
 			l, g := get(e, "/b"), held(e, "/b")
 			of(e, g.session).removeGrant(l, g)
 			of(e, g.session).grants--
@@ -197,7 +197,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"ValuesWellFormed", "one that went with its grant", func(e *Engine) { get(e, "/v").value = &Value{Data: "kept", Version: 1, Grant: 1} }},
 		{"ValuesCounted", "a total", func(e *Engine) { e.valueBytes++ }},
 		{"ValuesCounted", "more than is allowed", func(e *Engine) { e.limits.ValueBytes = 3 }},
-		{"LocksOfTheLiving", "a grant of nobody", func(e *Engine) { held(e, "/b").session = 99 }},
+		{"LocksOfTheLiving", "grant with an unknown session", func(e *Engine) { held(e, "/b").session = 99 }},
 		{"LocksOfTheLiving", "a hold that ended before it began", func(e *Engine) {
 			g := held(e, "/b")
 			g.rare, g.sinceTime = &terms{until: 1}, 2
@@ -227,7 +227,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			of(e, 2).own.asked.Delete(e.generation, firstWaiter(get(e, "/c")).sequence)
 		}},
 		{"SessionsOwnWhatTheyHold", "more wanted than asked for", func(e *Engine) { of(e, 3).wanted++ }},
-		{"RepliesInWindow", "an answer that was acknowledged", func(e *Engine) { of(e, 2).ackedThrough = 2 }},
+		{"RepliesInWindow", "acknowledged response", func(e *Engine) { of(e, 2).ackedThrough = 2 }},
 		{"RepliesInWindow", "a sequence beyond the last", func(e *Engine) { of(e, 3).replies = nil; of(e, 3).lastSequence = MaxSequence + 1 }},
 		{"OutcomesInOrder", "an outcome of nothing", func(e *Engine) { of(e, 2).endedWaits[0].Reason = 0 }},
 		{"SessionsWellFormed", "a session to come", func(e *Engine) { e.lastSession = 1 }},
@@ -248,8 +248,8 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"LeadershipNotFromTheFuture", "a leadership that began later", func(e *Engine) { e.leadership.Began = MaxLogTime }},
 		{"LeadershipNotFromTheFuture", "a leadership of a later term", func(e *Engine) { e.leadership.Term = 9 }},
 		{"IndexesMatchTheState", "a total", func(e *Engine) { e.grants++ }},
-		{"ModesCounted", "a mode that nobody holds", func(e *Engine) { get(e, "/b").granted.Add(Shared) }},
-		{"ModesCounted", "somebody who requested nothing", func(e *Engine) { get(e, "/c").line.wanted++ }},
+		{"ModesCounted", "mode without a holder", func(e *Engine) { get(e, "/b").granted.Add(Shared) }},
+		{"ModesCounted", "count without a request", func(e *Engine) { get(e, "/c").line.wanted++ }},
 		{"ModesCounted", "permits of a lock that is not in use", func(e *Engine) { get(e, "/b").holders, get(e, "/b").of = holders{}, 3 }},
 		{"DeadlinesIndexed", "a hold without deadline", func(e *Engine) { held(e, "/b").rare = &terms{until: MaxLogTime} }},
 		{"DeadlinesIndexed", "a waiter without deadline", func(e *Engine) {
@@ -261,7 +261,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"UsersAreCharged", "a session of another user", func(e *Engine) { of(e, 3).user = new(user) }},
 		{"UsersAreCharged", "something that is gone", func(e *Engine) { e.left.Insert(e.generation, Leftover{"/v", LeftoverRules, 0}, "p") }},
 		{"UsersAreCharged", "more than there is", func(e *Engine) { e.charge(e.users["p"], 1, 0) }},
-		{"UsersAreCharged", "memory of nobody", func(e *Engine) { e.charge(nil, 0, 1) }},
+		{"UsersAreCharged", "memory without an owner", func(e *Engine) { e.charge(nil, 0, 1) }},
 		{"UsersAreCharged", "a principal without anything", func(e *Engine) { e.userOf("idle") }},
 		{"RecordsWellFormed", "a limiter that never expires", func(e *Engine) { e.setExpiry(keyed(e, limiterKey), 0) }},
 		{"RecordsWellFormed", "a rate of zero", func(e *Engine) { keyed(e, limiterKey).bucket.Rate = 0 }},

@@ -114,7 +114,7 @@ func TestLongestReceiptIsRestored(t *testing.T) {
 	c := leaseOf(0, "/"+strings.Repeat("x", lockpath.MaxBytes-1))
 	c.Principal = "stranger"
 	require.Equal(t, ReasonForbidden, tr.do(c).(*Rejected).Reason)
-	require.LessOrEqual(t, tr.UsageOf("stranger").Memory, leaseBytes, "the room for a lease covers its receipt")
+	require.LessOrEqual(t, tr.UsageOf("stranger").Memory, leaseBytes, "the memory reserved for a lease covers its receipt")
 	_, err := Restore(bytes.NewReader(snapshot(t, tr.Engine)), Config{})
 	require.NoError(t, err)
 }

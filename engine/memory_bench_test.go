@@ -42,7 +42,7 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 			r.SeenThrough = Position{}
 			return &Acquire{Request: r, Owner: 2, Path: "/l", Mode: Exclusive, Wait: WaitForever}
 		},
-		"long answers": func(d *testDriver, i int) Command {
+		"long responses": func(d *testDriver, i int) Command {
 			r := d.header(i / 60)
 			r.AckedThrough = 0
 			c := &Acquire{Request: r, Owner: OwnerID(i + 1), Path: fmt.Sprintf("/%s/%d", long, i), Mode: Shared, Hold: time.Millisecond}
@@ -51,7 +51,7 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 			}
 			return c
 		},
-		"short answers": func(d *testDriver, i int) Command {
+		"short responses": func(d *testDriver, i int) Command {
 			r := d.header(i / 64)
 			r.AckedThrough = 0
 			return &Release{Request: r, Owner: 1, Path: "/none", Token: 1}

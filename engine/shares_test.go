@@ -74,7 +74,7 @@ func TestPrincipalCannotExhaustLimits(t *testing.T) {
 			tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path[:2], Mode: Exclusive})
 			return tr.do(&Acquire{Request: tr.request(s), Owner: 2, Path: path[:2], Mode: Exclusive, Wait: WaitForever})
 		}, limitMemory},
-		"outcomes that nobody fetches": {func(tr *trial, s SessionID, path string) Result {
+		"unfetched outcomes": {func(tr *trial, s SessionID, path string) Result {
 			tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path[:2], Mode: Exclusive})
 			var last Result
 			for range 16 {
@@ -88,7 +88,7 @@ func TestPrincipalCannotExhaustLimits(t *testing.T) {
 			}
 			return last
 		}, limitMemory},
-		"long answers that nobody fetches": {func(tr *trial, s SessionID, path string) Result {
+		"unfetched long responses": {func(tr *trial, s SessionID, path string) Result {
 			c := &Acquire{Request: tr.request(s), Owner: 1, Path: path, Mode: Shared, Hold: time.Millisecond}
 			for i := range 9 {
 				c.And = append(c.And, LockRequest{Path: fmt.Sprintf("%s/%d", path, i), Mode: Shared})

@@ -174,7 +174,7 @@ func TestWaitGraphIsBoundedAndCountsTheRest(t *testing.T) {
 		d.acquire(2, 1, fmt.Sprint("/wide/idle/", i), NoWait)
 	}
 	wholeView(d.e).WaitGraph(query)
-	require.Equal(t, 2*before, steps, "locks that nobody wants cost nothing")
+	require.Equal(t, 2*before, steps, "locks without waiters cost nothing")
 }
 
 // Deadlock trees contain exactly the requests that are still waiting after all other owners finish.

@@ -311,7 +311,7 @@ var worstReads = map[string]func(c *loaded){
 		c.e.SessionEnded(worstMany + 1)
 	},
 	"old's grants": func(c *loaded) { c.e.SessionGrants(worstOld + 1) },
-	"sessions that a stranger sees": func(c *loaded) {
+	"sessions visible to an unprivileged client": func(c *loaded) {
 		list := authz.List{Rules: []authz.Rule{{Principal: "stranger", Path: "/elsewhere", Permissions: authz.Read}}}
 		filtered := FilteredView{view: c.e.View(), principal: "stranger", of: list.Of("stranger")}
 		require.Empty(c.tb, slices.Collect(filtered.Sessions(0)))

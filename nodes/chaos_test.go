@@ -127,7 +127,7 @@ func runChaos(t *testing.T, seed uint64) {
 	heal(c)
 	before := w.grantsSeen()
 	sleep(c, 20*time.Second)
-	assert.Greater(t, w.grantsSeen()-before, chaosWorkers, "healed, and nobody gets on")
+	assert.Greater(t, w.grantsSeen()-before, chaosWorkers, "no progress after healing")
 	stop()
 	workers.Wait()
 	sleep(c, 2*chaosTTL) // wait for all sessions to expire and the log to become idle

@@ -33,7 +33,7 @@ func TestClusterVersionRisesWhenAllMembersSupportIt(t *testing.T) {
 		c.Node(leader).SetMaxClusterVersion(engine.MaxClusterVersion)
 		staysZero("a follower is old")
 		c.Crash(followers[0])
-		staysZero("a follower is silent")
+		staysZero("a follower is unresponsive")
 		c.Restart(followers[0])
 		c.Await("the cluster version is raised", func() bool { return c.Node(followers[1]).ClusterVersion() == engine.MaxClusterVersion })
 	})

@@ -139,7 +139,7 @@ func TestSlowDisks(t *testing.T) {
 				network, _ := cluster.Client("someone")
 				for range 10 {
 					began := mono.Now()
-					cluster.Await("an answer through the first leader", func() bool {
+					cluster.Await("a response through the first leader", func() bool {
 						response, _ := nodestest.NewCaller(t, cluster.Connect(network, old)).Call(open())
 						return response.GetSessionOpened() != nil
 					})

@@ -366,7 +366,7 @@ func TestWaitingReadsAreChargedTheirBytes(t *testing.T) {
 		c.Await("the reads wait", func() bool { return used(c, leader, fairshare.Reads) >= reads/2 })
 		synctest.Wait()
 		assert.Greater(t, used(c, leader, fairshare.Frames), used(c, leader, fairshare.Reads)*padding)
-		c.Await("the reads are answered", func() bool { return used(c, leader, fairshare.Reads) == 0 })
+		c.Await("the reads complete", func() bool { return used(c, leader, fairshare.Reads) == 0 })
 		assert.Less(t, used(c, leader, fairshare.Frames), int64(reads/2*padding))
 	})
 }

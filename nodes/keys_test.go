@@ -69,7 +69,7 @@ func TestKeyRequestsRequireQuorum(t *testing.T) {
 			h := admit(t, c, old, "p")
 			all.Go(func() {
 				response, err := serve.Handle(t.Context(), h.Caller, keysFrame(i, k))
-				assert.Error(t, err, "%v is answered with %v", k, response)
+				assert.Error(t, err, "%v got the response %v", k, response)
 			})
 		}
 		all.Wait()

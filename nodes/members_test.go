@@ -107,7 +107,7 @@ func TestLostDiskIsReplaced(t *testing.T) {
 		require.ErrorIs(t, c.Node(leader).Replace(t.Context(), lost), nodes.ErrInPlace)
 		running := c.Node(leader).Replace(t.Context(), leader)
 		require.ErrorIs(t, running, nodes.ErrInPlace)
-		require.ErrorContains(t, running, "is also configured as "+leader, "nobody is told to stop a node that works")
+		require.ErrorContains(t, running, "is also configured as "+leader, "must not advise stopping a healthy node")
 		require.ErrorIs(t, c.Node(leader).Replace(t.Context(), "n9"), nodes.ErrNoMember)
 		require.ErrorIs(t, c.Node(lost).Replace(t.Context(), leader), raftwire.ErrNotLeader)
 
@@ -185,7 +185,7 @@ func TestReplicaIsPromotedAndDemoted(t *testing.T) {
 		for range 2 { // must be idempotent
 			require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))
 		}
-		c.Await("it takes part", func() bool { return c.Node("n4").Ready() == nil })
+		c.Await("n4 has joined", func() bool { return c.Node("n4").Ready() == nil })
 		<-c.Clocks().Mono.After(5 * time.Second)
 		assert.False(t, memberOf(c, "n4").Voter, "a replica gets no vote by itself")
 		require.ErrorIs(t, leader.HandOver(t.Context(), c.Leader(), "n4"), nodes.ErrNoVote)
@@ -442,7 +442,7 @@ func TestLeadershipIsHandedOver(t *testing.T) {
 		c.Crash(followers[0])
 		require.ErrorIs(t, c.Node(leader).HandOver(t.Context(), leader, followers[0]), nodes.ErrUnresponsive)
 		require.ErrorIs(t, c.Node(leader).HandOver(t.Context(), leader, ""), raftwire.ErrNotLeader)
-		c.Await("the node that answers leads", func() bool { return c.Leading() == followers[1] })
+		c.Await("the responsive node is the leader", func() bool { return c.Leading() == followers[1] })
 	})
 }
 

@@ -157,7 +157,7 @@ func TestOnlyWrongPasswordsWaitForTheLeader(t *testing.T) {
 		}
 		foreign, _ := password.New()
 		assert.Zero(t, takes(text))
-		assert.GreaterOrEqual(t, takes(foreign), time.Second, "a stranger causes at most 20 proofs in a second")
+		assert.GreaterOrEqual(t, takes(foreign), time.Second, "an unauthenticated client causes at most 20 proofs per second")
 	})
 }
 

@@ -166,7 +166,7 @@ func TestRestartedNodeReportsTheClusterWithoutCounts(t *testing.T) {
 		c.Restart("n2")
 		c.Await("n1 has heard a majority", func() bool { return c.Node("n1").Status().GetWaits() == "" })
 		c.Crash("n2") // crash before an election, so that n1 never loads the ACL
-		c.Await("n5 answers n1", func() bool { return survivor().GetStatus() != nil })
+		c.Await("n5 responds to n1", func() bool { return survivor().GetStatus() != nil })
 		assert.Zero(t, survivor().GetStatus().GetSessions())
 	})
 }

@@ -265,7 +265,7 @@ func TestWatchesOfAPrincipalAreBounded(t *testing.T) {
 		for ended := false; !ended; {
 			ended = first.next().GetEnded() != nil
 		}
-		assert.NotNil(t, newWatcher(t, conn, start).next().GetStarted(), "a watch that has ended makes room")
+		assert.NotNil(t, newWatcher(t, conn, start).next().GetStarted(), "a closed watch frees capacity")
 	})
 }
 

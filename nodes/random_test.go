@@ -163,7 +163,7 @@ func (s *storm) handle(f *lockstepv1.ClientFrame) {
 	}
 	response := bodyField(f).Message().FullName() + "Response"
 	fields := lockstepv1.File_lockstep_v1_client_proto.Messages().ByName(response.Name()).Fields()
-	require.NotNil(s.t, fields.ByNumber(bodyField(answer).Number()), "%s lacks the answer %v", response, answer)
+	require.NotNil(s.t, fields.ByNumber(bodyField(answer).Number()), "%s lacks the response %v", response, answer)
 }
 
 // recordResponses maps rate limit and run requests to their response types.

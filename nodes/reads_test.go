@@ -57,7 +57,7 @@ func TestStaleReadsEnforceMaxStaleness(t *testing.T) {
 		assert.GreaterOrEqual(t, old.GetInfo().GetAgeNs(), int64(10*time.Second), "how old it may be is shown")
 
 		c.Net().HealAll()
-		c.Await("a fresh answer with both locks", func() bool {
+		c.Await("a fresh response with both locks", func() bool {
 			return len(reader.Must(listLocks(within(time.Second), "/", "", 0)).GetLockList().GetLocks()) == 2
 		})
 	})

@@ -26,16 +26,16 @@ const keyWith = (hold, until) => [header, entry({
 })];
 
 const rejected = {
-  'a key that is shortened': [keyWith(2, 3), 14, /TOO LITTLE/],
-  'a key that gets another end than it asked for': [keyWith(2, 2), 10, /KeyHeld/],
+  'a shortened key TTL': [keyWith(2, 3), 14, /TOO LITTLE/],
+  'a key with the wrong expiry': [keyWith(2, 2), 10, /KeyHeld/],
   'an empty file': [[], 65, /not a history/],
   'a run without events': [[header], 14, /TOO LITTLE/],
-  'an event that nobody knows': [[header, { kind: 'mystery' }], 65, /mystery/],
-  'a change that nobody knows': [[header, entry({ changes: [{ ...lock, kind: 'grabbed', position: '1.1' }] })], 65, /grabbed/],
-  'a rejection that nobody knows': [[header, entry({
+  'an unknown event': [[header, { kind: 'mystery' }], 65, /mystery/],
+  'an unknown change': [[header, entry({ changes: [{ ...lock, kind: 'grabbed', position: '1.1' }] })], 65, /grabbed/],
+  'an unknown rejection': [[header, entry({
     commands: [{ ...lock, kind: 'acquire' }], results: [{ kind: 'rejected', reason: 'mood', position: '1.1' }],
   })], 65, /mood/],
-  'a conversion that waits, beside one that changes nothing': [[header, entry({
+  'a waiting conversion alongside a no-op conversion': [[header, entry({
     commands: [{ ...reader, kind: 'acquire' }, { ...writer, kind: 'acquire' }],
     results: [{ kind: 'granted', position: '1.1' }, { kind: 'granted', position: '1.2' }],
     changes: [{ ...reader, kind: 'granted', token: 1, count: 1, position: '1.1' }, { ...writer, kind: 'granted', token: 2, count: 1, position: '1.2' }],
@@ -45,7 +45,7 @@ const rejected = {
     results: [{ kind: 'queued', position: '2.1', waiter: 1 }, { kind: 'granted', position: '2.1' }],
     changes: [{ ...reader, kind: 'queued', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, until_ns: 6, position: '2.1' }],
   })], 14, /TOO LITTLE/],
-  'a conversion that waits, and is at once rejected for a deadlock': [[header, entry({
+  'a waiting conversion immediately rejected as a deadlock': [[header, entry({
     commands: [{ ...reader, kind: 'acquire' }, { ...reader, owner: 2, kind: 'acquire' }],
     results: [{ kind: 'granted', position: '1.1' }, { kind: 'granted', position: '1.2' }],
     changes: [{ ...reader, kind: 'granted', token: 1, count: 1, position: '1.1' }, { ...reader, owner: 2, kind: 'granted', token: 2, count: 1, position: '1.2' }],
@@ -58,7 +58,7 @@ const rejected = {
       { ...reader, kind: 'wait-ended', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, reason: 'deadlock', position: '2.2' },
     ],
   })], 14, /TOO LITTLE/],
-  'a lease that waits, and is at once rejected for a deadlock': [[header, entry({
+  'a waiting lease immediately rejected as a deadlock': [[header, entry({
     commands: [{ kind: 'acquire-lease', path: '/a', mode: 'exclusive', and: [{ path: '/b', mode: 'exclusive' }], wait_ns: -1 }],
     results: [{ kind: 'rejected', position: '1.2', reason: 'deadlock' }],
     changes: [
@@ -66,7 +66,7 @@ const rejected = {
       { ...lock, kind: 'wait-ended', sequence: 1, waiter: 1, reason: 'deadlock', position: '1.2' },
     ],
   })], 14, /TOO LITTLE/],
-  'an entry without a time, behind one that concerns another lock': [[header, entry({
+  'an entry without a timestamp after an entry for another lock': [[header, entry({
     commands: [{ ...lock, path: '/b', kind: 'acquire' }],
     results: [{ kind: 'granted', position: '1.1' }],
     changes: [{ ...lock, path: '/b', kind: 'granted', token: 1, count: 1, position: '1.1' }],
@@ -78,7 +78,7 @@ const rejected = {
     changes: [{ ...lock, kind: 'granted', token: 2, floor: 1, count: 1, until_ns: 12, position: '2.1' }],
     time_ns: 0,
   })], 14, /TOO LITTLE/],
-  'a namespace that is left out, whose release grants a lock in another one': [[header, entry({
+  'a release in an omitted namespace that grants a lock in another': [[header, entry({
     commands: [{ ...lock, kind: 'acquire' }, { ...lock, kind: 'acquire', owner: 2, sequence: 1, wait_ns: 5, and: [{ path: '/b', mode: 'shared' }] }],
     results: [{ kind: 'granted', position: '1.1' }, { kind: 'queued', position: '1.2', waiter: 1 }],
     changes: [
@@ -95,7 +95,7 @@ const rejected = {
       { ...lock, kind: 'granted', owner: 2, path: '/b', mode: 'shared', token: 3, count: 1, waiter: 1, position: '2.3' },
     ],
   })], 14, /left out: 7 events.*several locks at once/],
-  'a wait that ends an earlier one, for the deadlock between them': [[header, entry({
+  'a wait that aborts an earlier one to break their deadlock': [[header, entry({
     commands: [{ ...lock, kind: 'acquire' }, { ...reader, owner: 3, sequence: 1, kind: 'acquire', wait_ns: 9 }],
     results: [{ kind: 'granted', position: '1.1' }, { kind: 'queued', position: '1.2', waiter: 1 }],
     changes: [{ ...lock, kind: 'granted', token: 1, count: 1, position: '1.1' }, { ...reader, owner: 3, sequence: 1, kind: 'queued', waiter: 1, until_ns: 10, position: '1.2' }],
@@ -108,7 +108,7 @@ const rejected = {
       { ...reader, owner: 3, kind: 'wait-ended', waiter: 1, reason: 'deadlock', position: '2.2' },
     ],
   })], 14, /TOO LITTLE/],
-  'several locks at once, whose namespaces are left out': [[header, entry({
+  'a multi-lock acquire in omitted namespaces': [[header, entry({
     commands: [{ ...lock, kind: 'acquire', and: [{ path: '/b', mode: 'shared' }] }],
     results: [{ kind: 'granted', position: '1.2', grant: { since: '1.1' }, and: [{ since: '1.2' }] }],
     changes: [
@@ -120,7 +120,7 @@ const rejected = {
     commands: [{ kind: 'tick' }], results: [{ kind: 'done', position: '1.1' }],
     changes: [{ ...lock, kind: 'granted', token: 1, count: 1, waiter: 1, position: '1.1' }],
   })], 14, /left out: 2 events.*small portion/],
-  'a release of what nobody holds': [[header, entry({
+  'a release of an unheld lock': [[header, entry({
     changes: [{ ...lock, kind: 'grant-ended', reason: 'released', token: 1, position: '1.1' }],
   })], 10, /Release/],
 };
@@ -154,21 +154,22 @@ const barred = [
 ];
 
 Object.assign(rejected, {
-  'leases that keep the rules': [withLeases(held(1), abandon(10), extend(19, 'a'), release(21, 'a'), held(30)), 14, /TOO LITTLE/],
-  'a lease that is rejected at a free lock': [withLeases(abandon(10), release(11, 'a'), held(12)), 10, /"AcquireRejected"/],
+  'valid leases': [withLeases(held(1), abandon(10), extend(19, 'a'), release(21, 'a'), held(30)), 14, /TOO LITTLE/],
+  'a lease rejected on a free lock': [withLeases(abandon(10), release(11, 'a'), held(12)), 10, /"AcquireRejected"/],
   'a lease that is abandoned early': [withLeases(abandon(9)), 10, /"LeaseAbandoned"/],
   'a claimed lease that is abandoned': [withLeases(abandon(10), abandon(11, { kind: 'grant-ended', token: 1 })), 10, /"LeaseAbandoned"/],
-  'an extension after the end': [withLeases(extend(20, 'a')), 10, /"Extend"/],
+  'an extension after expiry': [withLeases(extend(20, 'a')), 10, /"Extend"/],
   'an extension with another secret': [withLeases(extend(1, 'c')), 10, /"LeaseExtended"/],
   'a release with another secret': [withLeases(abandon(10), release(11, 'b')), 10, /"LeaseReleased"/],
-  'a mistake after a value that goes with its grant': [withLeases(
+  'a violation after an ephemeral value': [withLeases(
     step(1, acquire('a'), leased(19), { kind: 'value-set', token: 1, value: { version: 2, grant: 1 } }), abandon(9)), 10, /"LeaseAbandoned"/],
-  'a mistake in a namespace that was left out, and has been empty since': [withLeases(
+  'a violation in an omitted namespace that has since emptied': [withLeases(
     step(1, { ...acquire('d'), and: [{ path: '/b', mode: 'shared' }] }, { kind: 'rejected', reason: 'held' }),
     held(2), abandon(10), release(11, 'a'), held(40)), 10, /after entry 6.*\n.*"AcquireRejected"/],
   'two waiters that lose their permissions at once': [withLeases(...barred), 14, /TOO LITTLE/],
-  'a mistake after two waiters have lost their permissions': [withLeases(...barred, step(14, { ...acquire('f'), mode: 'shared' }, { kind: 'rejected', reason: 'held' })), 10, /"AcquireRejected"/],
-  'a repetition that is told of too much time': [withLeases(step(1, acquire('a'), leased(20))), 10, /"LeaseClaimed"/],
+  'a violation after two waiters lose their permissions': [withLeases(...barred,
+    step(14, { ...acquire('f'), mode: 'shared' }, { kind: 'rejected', reason: 'held' })), 10, /"AcquireRejected"/],
+  'a retry that reports too much time': [withLeases(step(1, acquire('a'), leased(20))), 10, /"LeaseClaimed"/],
 });
 
 for (const [what, [lines, code, says]] of Object.entries(rejected)) {

@@ -42,8 +42,8 @@ func TestFrameReader_UsesMeter(t *testing.T) {
 		want error
 	}{
 		{"small frames are free", bytes.Repeat(small, 100), 0, io.EOF},
-		{"a large one is not", large, 100_000, errFull},
-		{"unless there is room", bytes.Repeat(large, 3), 1 << 19, io.EOF},
+		{"large frame over capacity", large, 100_000, errFull},
+		{"large frames within capacity", bytes.Repeat(large, 3), 1 << 19, io.EOF},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := &meter{free: c.free}

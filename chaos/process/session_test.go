@@ -50,7 +50,7 @@ func TestActsAreDecidedInOnePlace(t *testing.T) {
 	assert.ElementsMatch(t, []bool{true, false}, accepted[5], "after the floor 5 token 5 is rejected")
 	assert.Equal(t, []bool{true}, accepted[9])
 	assert.Equal(t, map[uint64]bool{5: false, 9: true}, valid)
-	assert.Equal(t, 3, *told, "each act is answered")
+	assert.Equal(t, 3, *told, "each action gets a response")
 }
 
 func TestEventsAreRecorded(t *testing.T) {

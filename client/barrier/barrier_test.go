@@ -23,7 +23,7 @@ func TestGateBlocksUntilOpen(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		cl, _ := c.Connect(t)
 		gate := barrier.NewGate("/gates/migration")
-		require.NoError(t, gate.Wait(t.Context(), cl), "nobody has closed it")
+		require.NoError(t, gate.Wait(t.Context(), cl), "the barrier was never closed")
 		closer := c.Session(t)
 		require.NoError(t, gate.Close(t.Context(), closer))
 		require.NoError(t, gate.Close(t.Context(), closer), "twice is once")

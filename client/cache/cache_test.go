@@ -215,7 +215,7 @@ func TestLateResponseIsDiscarded(t *testing.T) {
 		clock.Sleep(30 * time.Millisecond)
 		b.set("/s/a", "one")
 		require.NoError(t, k.Sync(t.Context()))
-		require.Empty(t, late, "the first answer must still be on its way")
+		require.Empty(t, late, "the first response must still be in flight")
 		require.Equal(t, "one", b.value(k, "/s/a"))
 		require.Empty(t, <-late)
 	})

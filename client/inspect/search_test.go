@@ -98,7 +98,7 @@ func TestNonWaitingCallersAreCounted(t *testing.T) {
 		assert.InDelta(t, 90, blocked.Grants[0].Age.Seconds(), 2)
 
 		c.Sleep(20 * time.Second)
-		assert.Zero(t, leader.Blocked(), "nobody tries any more")
+		assert.Zero(t, leader.Blocked(), "no more attempts are pending")
 
 		_, err = several.TryAcquire(t.Context())
 		require.ErrorIs(t, err, client.ErrHeld)

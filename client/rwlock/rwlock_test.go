@@ -71,7 +71,7 @@ func TestUpdateIsAtomic(t *testing.T) {
 					return seen < aim, nil
 				}, func(_ context.Context, g *client.Grant) error {
 					assert.Equal(t, client.ModeExclusive, g.Mode())
-					assert.Equal(t, seen, count, "somebody has written since")
+					assert.Equal(t, seen, count, "another writer intervened")
 					count = seen + 1
 					return nil
 				}))

@@ -67,7 +67,7 @@ func TestExpiryFreesPermits(t *testing.T) {
 		}
 		_, err = others.Acquire(t.Context(), 2)
 		require.NoError(t, err)
-		assert.False(t, g.Held(), "whoever was cut off knows that it may not go on")
+		assert.False(t, g.Held(), "a partitioned holder knows that it must stop")
 		require.NoError(t, small.Release(t.Context()))
 		c.Net().HealAll()
 	})

@@ -34,7 +34,7 @@ func TestUnnecessaryRecovery(t *testing.T) {
 		run  map[string]livenodes.Node
 		want string
 	}{
-		"nobody else runs":             {nil, ""},
+		"no other node is running":     {nil, ""},
 		"another one has less":         {map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1}}, ""},
 		"another one has more":         {map[string]livenodes.Node{"n2": {Term: 3, Index: 11, Epoch: 1}}, "run this command there"},
 		"another one has a later term": {map[string]livenodes.Node{"n2": {Term: 4, Index: 9, Epoch: 1}}, "run this command there"},

@@ -50,7 +50,7 @@ func TestRules(t *testing.T) {
 	assert.True(t, l.Of("ops").Operator())
 	assert.False(t, l.Of("audit").Operator())
 	none := List{}
-	assert.True(t, none.Of("nobody").May(Admin, "/"), "without rules, everybody may do everything")
+	assert.True(t, none.Of("nobody").May(Admin, "/"), "an empty ACL allows everything")
 	assert.True(t, none.Of("nobody").Some())
 }
 

@@ -60,7 +60,7 @@ func TestMatrixIsSymmetric(t *testing.T) {
 }
 
 func TestSetsOfModes(t *testing.T) {
-	assert.True(t, CompatibleWithAll(Exclusive, 0), "nobody blocks nobody")
+	assert.True(t, CompatibleWithAll(Exclusive, 0), "the empty set blocks nothing")
 	assert.False(t, CompatibleWithAll(Shared, Of(Shared, Exclusive)))
 	assert.Equal(t, All, Incompatible(Exclusive))
 	assert.Equal(t, Of(SharedIntentExclusive, IntentExclusive, Exclusive, Permit), Incompatible(Shared))

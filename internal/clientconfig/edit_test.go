@@ -76,7 +76,7 @@ func TestNewFile(t *testing.T) {
 	assert.Equal(t, filepath.Clean(c.Cert), got.Cert)
 	data, err := os.ReadFile(name)
 	require.NoError(t, err)
-	assert.Contains(t, string(data), " pki/ca.pem\n", "the folder can move to another machine")
+	assert.Contains(t, string(data), " pki/ca.pem\n", "the directory can move to another machine")
 }
 
 func TestEditKeepsSymlink(t *testing.T) {

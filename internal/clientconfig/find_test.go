@@ -55,11 +55,11 @@ func TestPrecedence(t *testing.T) {
 		endpoints, certificate, cluster string
 	}{
 		{
-			name: "data directory in the current folder", sources: []string{"data"},
+			name: "data directory in the working directory", sources: []string{"data"},
 			endpoints: "data:1", certificate: "data/client/client.pem",
 		},
 		{
-			name: "file before the data directory in the current folder", sources: []string{"data", "system"},
+			name: "file before the data directory in the working directory", sources: []string{"data", "system"},
 			endpoints: "orders:1", certificate: "/orders/cert", cluster: "orders",
 		},
 		{

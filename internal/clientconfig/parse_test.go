@@ -36,7 +36,7 @@ func TestParse(t *testing.T) {
 	c := f.All[0]
 	assert.Equal(t, "orders", c.Name)
 	assert.Equal(t, []string{"10.0.0.1:7411", "10.0.0.2:7411"}, c.Endpoints)
-	assert.Equal(t, "/etc/lockstep/ca.pem", c.CA, "relative to the folder of the file")
+	assert.Equal(t, "/etc/lockstep/ca.pem", c.CA, "relative to the file's directory")
 	assert.Equal(t, "/secret/client-key.pem", c.Key)
 	assert.Equal(t, "/etc/lockstep/client.yaml:6", c.At.String())
 	assert.Equal(t, "/etc/lockstep/client.yaml:10", c.Origin("key").String())

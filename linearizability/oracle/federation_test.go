@@ -143,9 +143,9 @@ func TestOraclesCheckAcrossClusters(t *testing.T) {
 		{"the same token", "fencing", "token 5 after token 5", func(f *federation) { f.change("b", history.ChangeGranted, 5, 4) }},
 		{"two holders", "exclusion", "both consider it valid", (*federation).overlap},
 		{"a lost grant", "exclusion", "", func(f *federation) { f.in("a", history.Loss{}); f.overlap() }},
-		{"another's loss excuses no holder", "exclusion", "both consider", func(f *federation) { f.in("b", history.Loss{}); f.overlap() }},
+		{"loss elsewhere exempts no holder", "exclusion", "both consider", func(f *federation) { f.in("b", history.Loss{}); f.overlap() }},
 		{"a lost value", "linearizability", "", func(f *federation) { f.forget("a") }},
-		{"another's loss excuses no value", "linearizability", "reads no value", func(f *federation) { f.forget("b") }},
+		{"loss elsewhere exempts no value", "linearizability", "reads no value", func(f *federation) { f.forget("b") }},
 		{"target restored before the transfer", "linearizability", "reads no value", func(f *federation) { f.forgetInMove("b", 0) }},
 		{"target restored before accepting", "linearizability", "reads no value", func(f *federation) { f.forgetInMove("b", 1) }},
 		{"target restored after accepting", "linearizability", "", func(f *federation) { f.forgetInMove("b", 2) }},
@@ -159,7 +159,7 @@ func TestOraclesCheckAcrossClusters(t *testing.T) {
 		{"a watch has a gap", "watches", "skipped", func(f *federation) { f.skip(0) }},
 		{"the ACL hides a change", "watches", "", func(f *federation) { f.restrict(t, "a"); f.skip(0) }},
 		{"a watch ignores the ACL", "watches", "may not read", func(f *federation) { f.restrict(t, "b"); f.skip(history.WatchHistoryGone) }},
-		{"each cluster is judged", "replica-state", "in cluster b", func(f *federation) {
+		{"each cluster is checked", "replica-state", "in cluster b", func(f *federation) {
 			f.in("a", history.Applied{Digest: "1"})
 			f.in("b", history.Applied{Digest: "2"})
 			f.in("b", history.Applied{Digest: "3"})

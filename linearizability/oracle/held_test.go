@@ -178,7 +178,7 @@ func TestHeldCatches(t *testing.T) {
 			p.pass(time.Minute)
 			r.record(history.Session{Client: "c1", Session: p.session, State: history.SessionJeopardy, TTL: ttl})
 		}, "too few heartbeats"},
-		"an error that says so": {nil, func(_ *run, p *testClient, g history.Grant) {
+		"reported by an error": {nil, func(_ *run, p *testClient, g history.Grant) {
 			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Path: g.Path, Token: g.Token})
 			p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrSessionExpired"})
 		}, "got ErrSessionExpired"},

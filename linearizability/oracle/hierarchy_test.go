@@ -97,7 +97,7 @@ func TestWitnessCatchesInNamespaces(t *testing.T) {
 			op := b.call(history.Call{Operation: history.OpSetRules, Path: "/v", Hierarchy: history.Off})
 			b.returned(op, history.Return{Outcome: history.OutcomeOK})
 		}, "the log has no matching result"},
-		"a namespace that nobody uses": {func(_ *run, _, b *testClient) {
+		"an unused namespace": {func(_ *run, _, b *testClient) {
 			op := b.call(history.Call{Operation: history.OpSetRules, Path: "/v", Hierarchy: history.Off})
 			b.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNamespaceInUse"})
 		}, "the log has no matching result"},

@@ -100,7 +100,7 @@ func TestOraclesCatchWrongKeys(t *testing.T) {
 		"an own key is gone":   {oracle.Witness, "that value throughout", told(0, remove, rejected("ErrNotHeld"))},
 		"an old token":         {oracle.Witness, "never had that token", oldToken},
 		"tokens without order": {oracle.Porcupine{}.Oracle(), "no linearization point", oldToken},
-		"nobody has asked":     {oracle.Witness, "no client has sent", func(a, _ *testClient) { a.changeKey(99, history.KeyDelete, 0) }},
+		"unrequested change":   {oracle.Witness, "no client has sent", func(a, _ *testClient) { a.changeKey(99, history.KeyDelete, 0) }},
 		"an error without a cause": {
 			oracle.Witness, "is valid", told(0, take, history.Return{Outcome: history.OutcomeRejected, Detail: "ERR syntax error"}),
 		},

@@ -47,7 +47,9 @@ func TestLiveCatches(t *testing.T) {
 			settled(func(e *history.Phase) { e.Clients = []string{"c1"} }), "c1 has not finished within 1.0",
 		},
 		"a node that does not catch up": {settled(func(e *history.Phase) { e.Nodes = []string{"n1"} }), "n1 has not caught up"},
-		"a session that nobody clears":  {settled(func(e *history.Phase) { e.Left.Sessions = 1 }), "1 sessions, 0 locks and 0 waiters remain"},
+		"a leaked session": {
+			settled(func(e *history.Phase) { e.Left.Sessions = 1 }), "1 sessions, 0 locks and 0 waiters remain",
+		},
 		"an operation that never returned": {
 			func(r *run) { drop(r, func(history.Return) bool { return true }); forget(r) }, "has never returned",
 		},

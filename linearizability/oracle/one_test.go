@@ -64,7 +64,7 @@ func TestOneCatches(t *testing.T) {
 			r.record(history.Part{Name: "x1", As: history.PartServes})
 		}, "x1 serves clients with a copy of a running node's disk"},
 		"a second cluster": {func(r *run) { r.record(applies("n2", "bb", 1)) }, "n2 joined cluster bb, but n1 joined aa"},
-		"somebody who is no member": {
+		"a non-member": {
 			func(r *run) { r.record(applies("x1", "aa", 1)) }, "x1 participates in cluster aa without being a member",
 		},
 		"another entry": {func(r *run) { r.record(applies("n2", "aa", 5)) }, "n2 applies entry 2 of term 5, but the committed entry has term 1"},

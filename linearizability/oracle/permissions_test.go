@@ -165,7 +165,7 @@ func TestPermissionsCatches(t *testing.T) {
 				return true
 			})
 		}, "lacks the acquire permission at /secret"},
-		"a lock that a stranger takes away": {func(r *run) {
+		"a lock broken by an unauthorized client": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Entry) bool {
 				if len(e.Results) != 1 || e.Results[0].Reason != history.ReasonForbidden {
 					return false

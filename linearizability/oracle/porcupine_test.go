@@ -173,7 +173,7 @@ func TestPorcupineAllowsUnknownOutcomes(t *testing.T) {
 			r.pass(ttl + 20*time.Second)
 			b.fakeAcquire(1, "/p", history.Exclusive, ok(50, 49))
 		},
-		"a grant that is given back when its caller has gone": func(_ *run, a, b *testClient) {
+		"a grant released after its caller has left": func(_ *run, a, b *testClient) {
 			g := a.acquire(1, "/p", history.Exclusive)
 			late := b.queue(2, "/p", history.Exclusive)
 			next := a.queue(3, "/p", history.Exclusive)
@@ -185,7 +185,7 @@ func TestPorcupineAllowsUnknownOutcomes(t *testing.T) {
 			next.got()
 			b.told(call, r)
 		},
-		"a lock-delay of a hold that ended before anybody heard of it": func(r *run, a, b *testClient) {
+		"a lock-delay for a grant that ended unobserved": func(r *run, a, b *testClient) {
 			c := acquireOf(1, "/p", history.Exclusive, -1)
 			c.Hold, c.Delay = 100*time.Millisecond, 20*time.Second
 			c = a.request(c)

@@ -77,7 +77,7 @@ func TestPorcupineAllowsOnlyValuesWithACause(t *testing.T) {
 		"a value ends with its grant":            {ephemeral, nothing, []history.Value{ephemeral, none}, true},
 		"it comes back":                          {ephemeral, nothing, []history.Value{none, ephemeral}, false},
 		"another value ends":                     {first, nothing, []history.Value{none}, false},
-		"nobody has written it":                  {first, nothing, []history.Value{newer}, false},
+		"never written":                          {first, nothing, []history.Value{newer}, false},
 		"an unknown write takes effect":          {first, unknownWrite, []history.Value{first, newer}, true},
 		"it is undone":                           {first, unknownWrite, []history.Value{newer, first}, false},
 		"it takes effect twice":                  {first, unknownWrite, []history.Value{newer, {Data: "two", Version: 10}}, false},

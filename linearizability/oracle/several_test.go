@@ -120,7 +120,7 @@ func TestWitnessCatchesSeveralLocks(t *testing.T) {
 		spoil func(r *run, a, b *testClient)
 		says  string
 	}{
-		"one that somebody else has": {func(_ *run, a, b *testClient) {
+		"one held by another client": {func(_ *run, a, b *testClient) {
 			a.acquire(5, "/w/b", history.Exclusive)
 			b.fakeGrants(together(acquireOf(5, "/w/a", history.Exclusive, -1), exclusively("/w/b")), 50, 51)
 		}, "which the log has not granted"},
@@ -138,7 +138,7 @@ func TestWitnessCatchesSeveralLocks(t *testing.T) {
 			op := b.call(callOf(b.request(together(acquireOf(5, "/w/a", history.Exclusive, 0), exclusively("/w/b")))))
 			b.returned(op, rejected("ErrHeld"))
 		}, "the log has no matching result"},
-		"somebody who passes them": {func(_ *run, a, b *testClient) {
+		"overtaken by another client": {func(_ *run, a, b *testClient) {
 			a.acquire(5, "/w/a", history.Exclusive)
 			b.queueAs(together(acquireOf(5, "/w/a", history.Exclusive, -1), exclusively("/w/b")))
 			a.fakeGrants(together(acquireOf(6, "/w/b", history.Exclusive, -1), exclusively("/w/c")), 50, 51)

@@ -13,7 +13,7 @@ func TestStates(t *testing.T) {
 	r := ordinary(t)
 	r.record(history.Applied{Node: "n1", Index: 3})
 	r.record(history.Applied{Node: "n1", Index: 3, Digest: "aa"})
-	require.True(t, oracle.States.Check(&r.log).Vacuous(), "nobody to compare with")
+	require.True(t, oracle.States.Check(&r.log).Vacuous(), "no replica to compare with")
 	r.record(history.Applied{Node: "n2", Index: 3, Digest: "aa"})
 	r.record(history.Applied{Node: "n2", Index: 4, Digest: "bb"})
 	r.keeps(oracle.States)

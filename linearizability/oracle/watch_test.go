@@ -72,7 +72,7 @@ func TestWatchCatches(t *testing.T) {
 				return e.Watcher == "w2" && e.Step == history.WatchBegin
 			})
 		}, `yields a change of "/x"`},
-		"an event that is told before it is committed": {func(r *run) {
+		"an event delivered before it is committed": {func(r *run) {
 			w := &r.log.Lines[len(r.log.Lines)-1]
 			c := history.Change{Kind: history.ChangeLeadershipBegan, Position: history.Position{Index: r.index + 1, N: 1}}
 			w.Event = history.Watch{Watcher: "w1", Step: history.WatchChange, Change: c}

@@ -43,7 +43,7 @@ func TestWitnessCatches(t *testing.T) {
 		spoil func(r *run)
 		says  string
 	}{
-		"an engine that answers otherwise": {func(r *run) {
+		"an engine that returns a different result": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Entry) bool {
 				if len(e.Results) == 1 && e.Results[0].Kind == history.ResultGranted {
 					e.Results[0].Grant.Token++
@@ -52,7 +52,7 @@ func TestWitnessCatches(t *testing.T) {
 				return false
 			})
 		}, "the model expects"},
-		"an engine that frees a lock held twice": {func(r *run) {
+		"an engine that releases a lock held twice": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Entry) bool {
 				if len(e.Changes) == 1 && e.Changes[0].Kind == history.ChangeLeftOnce {
 					e.Changes = []history.Change{e.Changes[0]}
@@ -67,19 +67,19 @@ func TestWitnessCatches(t *testing.T) {
 			thief.returned(thief.call(history.Call{Operation: history.OpSteal, Session: 1}),
 				history.Return{Outcome: history.OutcomeOK, Detail: "all of it"})
 		}, "used session 1 without its secret: all of it"},
-		"an engine that does something that nobody asked for": {func(r *run) {
+		"an engine that makes an unrequested change": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Entry) bool {
 				e.Changes = append(e.Changes[:len(e.Changes):len(e.Changes)], history.Change{Kind: history.ChangeGranted})
 				return true
 			})
 		}, "the model expects: none"},
-		"an answer that the log does not give": {func(r *run) {
+		"a response that contradicts the log": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Response) bool {
 				e.Result.Grant.Floor++
 				return e.Result.Kind == history.ResultGranted
 			})
 		}, "but the result in entry"},
-		"an answer to another request": {func(r *run) {
+		"a response to another request": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Response) bool {
 				released := e.Result.Kind == history.ResultReleased
 				if released {
@@ -88,17 +88,17 @@ func TestWitnessCatches(t *testing.T) {
 				return released
 			})
 		}, "but the result in entry"},
-		"an answer to nothing": {func(r *run) {
+		"a response without a request": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Response) bool { e.Call += 1000; return true })
 		}, "never sent"},
-		"an answer to a sending that never was": {func(r *run) {
+		"a response to an unsent attempt": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Response) bool { e.Attempt = 2; return true })
 		}, "attempt 2 of a request"},
 		"an acknowledged request that the log has lost": {func(r *run) {
 			drop(r, func(e history.Entry) bool { return e.Index == r.index-1 })
 			drop(r, func(e history.Entry) bool { return e.Index == r.index })
 		}, "the request is not in the log"},
-		"a command that nobody sent": {func(r *run) {
+		"a command that was never sent": {func(r *run) {
 			drop(r, func(e history.Request) bool { return e.Command.Kind == history.CommandRelease })
 		}, "which no client has sent"},
 		"entries out of order": {func(r *run) {
@@ -107,20 +107,20 @@ func TestWitnessCatches(t *testing.T) {
 		"a session opened as another": {func(r *run) {
 			mutateEvent(r, 1, func(e *history.Response) bool { e.Result.Session = 7; return e.Result.Kind == history.ResultOpened })
 		}, "open-session returned opened (session 7"},
-		"a grant that nobody has been given": {func(r *run) {
+		"a grant that was never issued": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Return) bool { e.Token += 10; return e.Token > 10 })
 		}, "has not granted"},
-		"a caller told of another's grant": {func(r *run) {
+		"a grant reported to the wrong caller": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Return) bool { was := e.Token; e.Token = 1; return was == 2 })
 		}, "the log granted"},
-		"a caller told of a grant twice": {func(r *run) {
+		"a grant reported twice": {func(r *run) {
 			op := r.ops + 1
 			r.record(history.Call{
 				Op: op, Client: "c2", Worker: "c2/w1", Operation: history.OpAcquire, Session: 2, Owner: 2, Path: "/x", Mode: history.Exclusive,
 			})
 			r.record(history.Return{Op: op, Outcome: history.OutcomeOK, Token: 2, Floor: 1})
 		}, "had ended (released) before the call"},
-		"a caller told of an acquisition too many": {func(r *run) {
+		"an extra acquisition reported": {func(r *run) {
 			p := testClient{run: r, name: "c1", session: 1, sequence: 100}
 			w := r.join("c3")
 			g := w.acquire(1, "/z", history.Shared)
@@ -138,17 +138,17 @@ func TestWitnessCatches(t *testing.T) {
 			op := w.call(history.Call{Operation: history.OpValidate, Session: 1, Owner: 1, Path: "/x", Token: 1})
 			w.returned(op, history.Return{Outcome: history.OutcomeOK})
 		}, "it was not held at any point"},
-		"a return of what was never called": {func(r *run) {
+		"a return without a call": {func(r *run) {
 			r.record(history.Return{Op: 1000, Outcome: history.OutcomeOK})
 		}, "was never called"},
-		"a failure for certain that stands in the log": {func(r *run) {
+		"a definite failure that is in the log": {func(r *run) {
 			w := r.join("c3")
 			c := w.request(acquireOf(1, "/z", history.Shared, -1))
 			call := w.ask(c)
 			w.told(call, history.Result{Kind: history.ResultProblem, Code: history.CodeNoLeader})
 			w.commit(c)
 		}, "as not executed, but appears"},
-		"an acquire that was rejected for certain and granted": {func(r *run) {
+		"an acquire both definitely rejected and granted": {func(r *run) {
 			w := r.join("c3")
 			c := w.request(acquireOf(1, "/z", history.Shared, -1))
 			op := w.call(callOf(c))
@@ -164,7 +164,7 @@ func TestWitnessCatches(t *testing.T) {
 			w.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrTimeout"})
 			w.commit(c)
 		}, "got ErrTimeout"},
-		"a waiter granted after it was told that it is not": {func(r *run) {
+		"a waiter granted after being rejected": {func(r *run) {
 			w := r.join("c3")
 			g := w.acquire(1, "/z", history.Exclusive)
 			q := w.queue(2, "/z", history.Exclusive)
@@ -186,7 +186,7 @@ func TestWitnessCatchesReads(t *testing.T) {
 		spoil func(r *run)
 		says  string
 	}{
-		"of a state that was over when it was asked": {func(r *run) {
+		"of a state that predates the request": {func(r *run) {
 			r.record(history.Entry{Index: r.index + 1, Term: 1, Time: r.at})
 			w := testClient{run: r, name: "c9"}
 			w.list("/") // served at the previous entry
@@ -224,14 +224,14 @@ func TestWitnessCatchesReads(t *testing.T) {
 				return held
 			})
 		}, "returned held=false"},
-		"that affirm a grant that is over": {func(r *run) {
+		"that confirm an ended grant": {func(r *run) {
 			mutateEvent(r, 1, func(e *history.Response) bool {
 				validated := e.Result.Kind == history.ResultView && e.View.Locks == nil
 				e.View.Held = true
 				return validated
 			})
 		}, "returned held=true"},
-		"that are stale without having been asked to be": {func(r *run) {
+		"that are stale without opting in": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Response) bool { e.View.Linearizable = false; return len(e.View.Locks) > 0 })
 		}, "was served by a stale read"},
 	}

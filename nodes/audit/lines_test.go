@@ -333,7 +333,7 @@ func TestDroppedEventsAreCounted(t *testing.T) {
 	assert.EqualValues(t, more, last.Lost)
 	assert.EqualValues(t, more, s.collector.Dropped())
 	s.collector.Note(audit.Record{Action: audit.Granted, Principal: "mallory"})
-	assert.Len(t, splitLines(s.lines()), 1, "there is room again")
+	assert.Len(t, splitLines(s.lines()), 1, "capacity is available again")
 }
 
 // A flood of rejections must not evict other records.

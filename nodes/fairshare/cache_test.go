@@ -14,14 +14,14 @@ import (
 func TestCache(t *testing.T) {
 	const item = 256 // the size of an empty item
 	for name, c := range map[string]struct{ steps, kept string }{
-		"each has its own names":          {"a1 b1 b2", "a1 b1 b2"},
-		"the oldest goes":                 {"b1 a1 a2 a3 a4", "a2 a3 a4 b1"},
-		"a repetition takes no room":      {"a1 a2 a2 a2 a3", "a1 a2 a3"},
-		"who has most makes room":         {"a1 b1 b2 b3 c1 c2", "a1 b2 b3 c1 c2"},
-		"the name decides between equals": {"c1 c2 b1 b2 a1 a2", "a2 b1 b2 c1 c2"},
-		"forgetting makes room":           {"c- a1 a2 a3 b1 b2 a- c1 c2 c3", "b1 b2 c1 c2 c3"},
-		"a large item displaces several":  {"a1 a2 a3 aL", "a3 aL"},
-		"a huge item harms nobody else":   {"b1 aH a1", "a1 b1"},
+		"each has its own names":         {"a1 b1 b2", "a1 b1 b2"},
+		"the oldest is evicted":          {"b1 a1 a2 a3 a4", "a2 a3 a4 b1"},
+		"duplicates use no capacity":     {"a1 a2 a2 a2 a3", "a1 a2 a3"},
+		"evicts from the largest user":   {"a1 b1 b2 b3 c1 c2", "a1 b2 b3 c1 c2"},
+		"ties are broken by name":        {"c1 c2 b1 b2 a1 a2", "a2 b1 b2 c1 c2"},
+		"forgetting frees capacity":      {"c- a1 a2 a3 b1 b2 a- c1 c2 c3", "b1 b2 c1 c2 c3"},
+		"a large item displaces several": {"a1 a2 a3 aL", "a3 aL"},
+		"a huge item spares other users": {"b1 aH a1", "a1 b1"},
 	} {
 		cache := fairshare.NewCache[string](3*item, 5*item)
 		for step := range strings.FieldsSeq(c.steps) {

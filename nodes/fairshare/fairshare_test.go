@@ -121,7 +121,7 @@ func TestWorkForAPrincipalIsLimited(t *testing.T) {
 		now = now.Add(time.Second)
 	}
 	for range 1000 {
-		assert.LessOrEqual(t, work("p", 50*time.Microsecond), time.Duration(0), "small answers count nothing")
+		assert.LessOrEqual(t, work("p", 50*time.Microsecond), time.Duration(0), "small responses are not charged")
 	}
 }
 

@@ -211,7 +211,7 @@ func TestEmptyDiskCannotReplaceUnknownVoter(t *testing.T) {
 	theirs, own := introducePair(n1, wiped)
 	assert.Contains(t, theirs.GetDetail(), "members replace n3")
 	assert.Contains(t, own.GetDetail(), "members replace n3")
-	assert.Equal(t, n3.Disk("n3"), n1.Disk("n3"), "the leader would enter the empty disk as that of a voter")
+	assert.Equal(t, n3.Disk("n3"), n1.Disk("n3"), "the leader would record the empty disk as a voter's")
 	assert.NotEmpty(t, n1.Disk("n2"))
 }
 
@@ -354,7 +354,7 @@ func TestWitnessesMayDisagreeAboutOthers(t *testing.T) {
 	n4.disk.append(2, with...)
 	n1.disk.append(2, slices.Concat(with[:1], with[2:])...)
 	back := start(t, "n3", n3.disk)
-	assert.Contains(t, back.receiveIntro("n4", n4.Introduce("n3")).GetDetail(), "does not recognize n4", "nobody confirms it")
+	assert.Contains(t, back.receiveIntro("n4", n4.Introduce("n3")).GetDetail(), "does not recognize n4", "no peer confirms it")
 	back.clock.Advance(quorumWait)
 	rejected := back.receiveIntro("n4", n4.Introduce("n3"), n1)
 	assert.NotContains(t, rejected.GetDetail(), "does not recognize")
@@ -374,7 +374,7 @@ func TestKnownVoterNamesItsSuccessor(t *testing.T) {
 	n1.disk.append(3, member(n1, true), member(n2, false), member(n3, true))
 	n3.disk.append(4, member(n2, false), member(n3, true))
 	back := start(t, "n2", n2.disk)
-	assert.Contains(t, back.receiveIntro("n3", n3.Introduce("n2")).GetDetail(), "does not recognize n3", "it may be a stranger")
+	assert.Contains(t, back.receiveIntro("n3", n3.Introduce("n2")).GetDetail(), "does not recognize n3", "it may be an unknown node")
 	assert.Nil(t, back.receiveIntro("n3", n3.Introduce("n2"), n1))
 	assert.Empty(t, back.NotReadyReason())
 }

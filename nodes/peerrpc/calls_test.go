@@ -128,7 +128,7 @@ func TestResponsesMatchCalls(t *testing.T) {
 		for nonce, replies := range open {
 			response := (<-replies).GetConfirm()
 			assert.EqualValues(t, nonce, response.GetNonce())
-			assert.EqualValues(t, 9, response.GetTerm(), "the answering node's own")
+			assert.EqualValues(t, 9, response.GetTerm(), "the responding node's term")
 		}
 		index := ask(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})
 		assert.EqualValues(t, 42, (<-index).GetReadIndex().GetIndex())
@@ -149,7 +149,7 @@ func TestCallBeforeStateIsLoaded(t *testing.T) {
 		assert.Nil(t, <-silent)
 		b.ready = true
 		assert.EqualValues(t, 2, (<-ask(a, "b", confirmation(2))).GetConfirm().GetNonce())
-		assert.Empty(t, silent, "once is once: it does not answer later either")
+		assert.Empty(t, silent, "no late response either")
 	})
 }
 

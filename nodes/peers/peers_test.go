@@ -62,7 +62,7 @@ func TestSimultaneousDialKeepsOneConnection(t *testing.T) {
 			_, err = ask(out, "x")
 			require.NoError(t, err)
 		}
-		require.LessOrEqual(t, a.Stats().Dials+b.Stats().Dials, uint64(3), "nobody keeps on dialing")
+		require.LessOrEqual(t, a.Stats().Dials+b.Stats().Dials, uint64(3), "neither node keeps dialing")
 	})
 }
 
@@ -170,7 +170,7 @@ func TestHigherIdDialsWhenTheLowerOneCannot(t *testing.T) {
 		_, err = ask(out, "x")
 		require.NoError(t, err)
 		back, err := open(t.Context(), w.all["a"], "b")
-		require.NoError(t, err, "the connection serves the other direction, even to a stranger among nodes")
+		require.NoError(t, err, "the connection works in both directions, even for an unknown node")
 		_, err = ask(back, "x")
 		require.NoError(t, err)
 	})

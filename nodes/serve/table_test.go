@@ -20,9 +20,9 @@ func TestRequestTableIsComplete(t *testing.T) {
 		r, fields := rowOf(frame), request.Descriptor().Fields()
 		require.NotSame(t, unknown, r, "add a row to table.go")
 		assert.NotZero(t, r.who, "say who may send it")
-		assert.NotZero(t, r.consistency, "say how fresh its answer must be")
+		assert.NotZero(t, r.consistency, "the consistency level must be set")
 		assert.NotZero(t, r.cost, "say what it costs")
-		assert.NotNil(t, r.response, "say who answers it")
+		assert.NotNil(t, r.response, "the response handler must be set")
 		assert.Equal(t, r.consistency == inLog, protoconv.Command(frame) != nil, "the log decides commands, and only those")
 		assert.Equal(t, r.consistency == asRequested, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
 		if r.consistency == inLog || r.consistency == byLeader || r.consistency == byLeaderAtOnce {

@@ -33,7 +33,7 @@ func TestLongWorkYieldsAndIsFullyCharged(t *testing.T) {
 				work.step()
 			}
 			require.True(t, served["other"].Load())
-			require.False(t, served["busy"].Load(), "unfinished answers of one principal would pile up")
+			require.False(t, served["busy"].Load(), "one principal's unfinished responses would pile up")
 		}
 		work.end()
 		require.InDelta(t, 15, account.WorkDebt(clock.Now()).Seconds(), 0.1, "20 s for each second, less the burst and the time that has passed")

@@ -39,7 +39,7 @@ func TestImage(t *testing.T) {
 		got, err := read(data, true)
 		require.False(t, err == nil && got != "77 5 the state", "flipped byte %d went unnoticed: %q", i, got)
 		_, err = read(write()[:i], true)
-		require.Error(t, err, "cut off at %d", i)
+		require.Error(t, err, "truncated at %d", i)
 	}
 }
 

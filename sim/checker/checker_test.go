@@ -37,11 +37,11 @@ func TestVerdictIsConsistent(t *testing.T) {
 	}{
 		{"a grant", "step c1/w1 acquire keep=10ms\n", checker.Options{}, checker.OK},
 		{"nothing", "", checker.Options{AllowSmall: true}, checker.Vacuous},
-		{"nobody judges", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowSmall: true, Disabled: history.Oracles()}, checker.Vacuous},
+		{"no oracles", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowSmall: true, Disabled: history.Oracles()}, checker.Vacuous},
 		{"an idle session", "step c1/w1 open\n", checker.Options{}, checker.OK},
 		{"no lock is granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{}, checker.Vacuous},
 		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{AllowSmall: true}, checker.OK},
-		{"no fault comes", "step c1/w1 acquire keep=10ms\nfault 1 at=20s for=1s crash\n", checker.Options{}, checker.Vacuous},
+		{"no fault occurs", "step c1/w1 acquire keep=10ms\nfault 1 at=20s for=1s crash\n", checker.Options{}, checker.Vacuous},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p, err := plan.Parse(short + c.steps)
@@ -127,7 +127,7 @@ func TestHistoryWithoutALog(t *testing.T) {
 	assert.Equal(t, checker.Vacuous, checker.Check(calls, p, runner.RunResult{}, checker.Options{AllowSmall: true}).Verdict)
 
 	lost := only(history.KindCall, history.KindReturn, history.KindRequest, history.KindResponse)
-	assert.Equal(t, checker.Safety, stored(lost).Verdict, "requests were answered, and the log has none of them")
+	assert.Equal(t, checker.Safety, stored(lost).Verdict, "acknowledged requests are missing from the log")
 }
 
 func TestSeverityOrder(t *testing.T) {

@@ -173,7 +173,7 @@ func TestOpenSyncsWALAfterCrash(t *testing.T) {
 				log = c.open(t, b)
 				last, err := log.LastIndex()
 				require.NoError(t, err)
-				require.EqualValues(t, 9, last, "Raft is told that it has them")
+				require.EqualValues(t, 9, last, "the entries are reported to Raft as stored")
 				b.OnCrash(CrashLoses)
 				b.Crash()
 

@@ -87,9 +87,9 @@ func TestRaftCatches(t *testing.T) {
 		happens    func(c testCluster)
 	}{
 		{"two leaders of a term", "OneLeaderPerTerm", func(c testCluster) { c.elect("n3", 2, "n2") }},
-		{"the vote of a stranger counts", "OneLeaderPerTerm", func(c testCluster) { c.elect("n3", 3, "n4") }},
+		{"a non-member's vote counts", "OneLeaderPerTerm", func(c testCluster) { c.elect("n3", 3, "n4") }},
 		{"two entries at one place", "LogsMatch", func(c testCluster) { c.store("n2", entry(2, 2, "b")) }},
-		{"the copy of a stranger counts", "CommittedIsDurable", func(c testCluster) {
+		{"a non-member's copy counts", "CommittedIsDurable", func(c testCluster) {
 			c.confirm("n4", 2)
 			c.apply("n1", 2, 2)
 		}},

@@ -45,7 +45,7 @@ func TestU6_PlainConfirmsDeposedLeader(t *testing.T) {
 		verified := n1.raft.VerifyLeader()
 		synctest.Wait()
 		close(responses)
-		require.NoError(t, verified.Error(), "n1 is told that it leads")
+		require.NoError(t, verified.Error(), "n1's leadership is confirmed")
 		require.False(t, n1.fsm.has("newer"), "and would serve a read that lacks this")
 		close(never)
 	})

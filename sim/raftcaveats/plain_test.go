@@ -246,7 +246,7 @@ func (n *plainNode) isLeader() bool { return n.raft.State() == raft.Leader }
 // leaderOf waits until one of the nodes is a leader that can commit.
 func (c *plain) leaderOf(nodes ...*plainNode) (found *plainNode) {
 	c.t.Helper()
-	c.until("somebody leads", func() bool {
+	c.until("a leader is elected", func() bool {
 		for _, n := range nodes {
 			if n.isLeader() && n.apply("lead") == nil {
 				found = n

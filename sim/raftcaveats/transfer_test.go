@@ -60,7 +60,7 @@ func TestU3_PlainLeaderRejectsEverythingForever(t *testing.T) {
 	})
 	for begun := mono.Now(); mono.Since(begun) < 5*hasty; mono.Sleep(hasty / 10) {
 		require.ErrorIs(t, n1.apply("rejected"), raft.ErrLeadershipTransferInProgress)
-		require.True(t, n1.isLeader(), "and nobody takes its place")
+		require.True(t, n1.isLeader(), "no other node takes over")
 	}
 }
 

@@ -122,7 +122,7 @@ func TestU7_PlainCommitsEntriesThatTheLeaderDoesNotHave(t *testing.T) {
 			Term: 3, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entriesOf(2, 2, 2), LeaderCommitIndex: 6,
 		}))
 		c.until("n3 has applied", func() bool { return len(n3.fsm.all()) == 5 })
-		require.EqualValues(t, 2, n3.fsm.all()[4].Term, "entry 6 of term 2, which nobody else has")
+		require.EqualValues(t, 2, n3.fsm.all()[4].Term, "entry 6 of term 2, which no other node has")
 		require.True(t, n2.lead(t, raft.AppendEntriesRequest{
 			Term: 3, PrevLogEntry: 3, PrevLogTerm: 2, Entries: entriesOf(4, 3, 3, 3), LeaderCommitIndex: 6,
 		}))

@@ -124,7 +124,7 @@ func (c *wired) startUnder(rule func(r request) <-chan struct{}) {
 // leader waits for a leader that can commit.
 func (c *wired) leader() (found *wiredNode) {
 	c.t.Helper()
-	c.until("somebody leads", func() bool {
+	c.until("a leader is elected", func() bool {
 		for _, n := range c.all() {
 			if n.raft != nil && n.raft.Leading() && n.propose("lead") == nil {
 				found = n

@@ -65,7 +65,7 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 		r.Failures[1].Replay, "what is enabled is enabled again")
 	var table bytes.Buffer
 	require.NoError(t, r.WriteSummary(&table))
-	assert.Contains(t, table.String(), filepath.Dir(drawn), "people are told where to look")
+	assert.Contains(t, table.String(), filepath.Dir(drawn), "the output names the directory")
 	p, err := plan.Parse(string(text))
 	require.NoError(t, err)
 	assert.True(t, crashes(p))

@@ -138,7 +138,7 @@ func TestHistoriesAreKept(t *testing.T) {
 	for _, seed := range []string{"1", "2", "3"} {
 		text, err := os.ReadFile(filepath.Join(dir, "seed-"+seed+".jsonl"))
 		require.NoError(t, err)
-		assert.Equal(t, "history\n", string(text), "that of the first play alone")
+		assert.Equal(t, "history\n", string(text), "only the first run's history")
 	}
 }
 

@@ -38,7 +38,7 @@ func open(t *testing.T, page string) string {
 	cmd.Stderr = &logged
 	document, err := cmd.Output()
 	require.NoError(t, err, logged.String())
-	require.NotContains(t, logged.String(), "CONSOLE", "the page complains")
+	require.NotContains(t, logged.String(), "CONSOLE", "the page logged to the console")
 	return string(document)
 }
 

@@ -47,7 +47,7 @@ const explore = (text, cfg = 'INVARIANT\n  Small') => {
   return new Explorer(parsed.variables, configured(parsed, cfg, []).code).explore();
 };
 
-test('the first violation is found, by the shortest way', () => {
+test('finds the shortest path to the first violation', () => {
   assert.equal(explore(module(`${spec}Small == x < 4`)).states, 4);
   const { violated, trace } = explore(module(`${spec}Small == x < 2`));
   assert.equal(violated, 'Small');
@@ -63,7 +63,7 @@ const rejected = {
   'not extended': `A == Len(<<1>>)\n${spec}`,
   'a variable of which nothing is said': 'Init == x = 0\nNext == x = 0\nSpec == Init /\\ [][Next]_x\n',
 };
-test('what TLC would reject is rejected', () => {
+test('rejects input that TLC would reject', () => {
   for (const [why, body] of Object.entries(rejected)) {
     assert.throws(() => explore(module(`${body}Small == x < 4`)), Error, why);
   }

@@ -19,7 +19,7 @@ type fault struct {
 var faults = []fault{
 	{name: "leader killed", begin: kill},
 	{name: "leader frozen", begin: freeze},
-	{name: "leader cut off", begin: cutOff},
+	{name: "leader partitioned", begin: cutOff},
 	{name: "leader killed after " + lag.String() + " without replication", begin: killWithLag},
 	{name: "follower killed", follower: true, begin: kill},
 }

@@ -22,7 +22,7 @@ import (
 
 // Fail each node in turn, to cover both the leader and every client's node.
 func TestCountingThroughSentinels(t *testing.T) {
-	for name, begin := range map[string]func(*testing.T, *cluster, *server) func(){"killed": kill, "cut off": cutOff, "frozen": freeze} {
+	for name, begin := range map[string]func(*testing.T, *cluster, *server) func(){"killed": kill, "partition": cutOff, "frozen": freeze} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, access := startAsSentinels(t)

@@ -52,11 +52,11 @@ func TestReportsOfTests(t *testing.T) {
 		"a skip without a reason": {
 			"tiny", "TINY=", []string{"TestHasParts/one: tiny_test.go:21: not here", "unexpected skips"},
 		},
-		"a failure and its order":   {"tiny", "TINY=fail", []string{"it was asked to fail", "-test.shuffle 1", "1 failure"}},
-		"a panic":                   {"tiny", "TINY=panic", []string{"it was asked to panic"}},
-		"an exit":                   {"tiny", "TINY=exit", []string{"about to exit"}},
-		"a choice that fits nobody": {"tiny", "RUN=Nobody", []string{"no test ran"}},
-		"what cannot be compiled":   {"broken", "TINY=", []string{"undefined: missing"}},
+		"a failure and its order":  {"tiny", "TINY=fail", []string{"it was asked to fail", "-test.shuffle 1", "1 failure"}},
+		"a panic":                  {"tiny", "TINY=panic", []string{"it was asked to panic"}},
+		"an exit":                  {"tiny", "TINY=exit", []string{"about to exit"}},
+		"a filter with no matches": {"tiny", "RUN=Nobody", []string{"no test ran"}},
+		"a compile error":          {"broken", "TINY=", []string{"undefined: missing"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), "make", "unit-short", "CI=true", "RUN=", "BIN="+t.TempDir(), c.setting,

@@ -34,7 +34,7 @@ func TestVerdict(t *testing.T) {
 			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", fails: "unexpected skips",
 			prints: []string{"skipped: " + tiny + " TestNeedsATool: tiny_test.go:11: needs hammer"},
 		},
-		"what -short leaves out": {folder: "tiny", skips: both, arguments: []string{"-short"}, prints: []string{"1  more time"}},
+		"tests skipped by -short": {folder: "tiny", skips: both, arguments: []string{"-short"}, prints: []string{"1  more time"}},
 		"a missing program": {
 			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", lenient: true, prints: []string{"1  hammer  ", "  TestNeedsATool\n"},
 		},
@@ -47,8 +47,8 @@ func TestVerdict(t *testing.T) {
 		"a failure":                  {folder: "tiny", tiny: "fail", skips: both, fails: "tests failed"},
 		"a panic":                    {folder: "tiny", tiny: "panic", skips: both, fails: "tests failed"},
 		"an exit":                    {folder: "tiny", tiny: "exit", skips: both, fails: "tests failed"},
-		"what cannot be compiled":    {folder: "broken", fails: "tests failed"},
-		"a choice that fits nobody":  {folder: "tiny", arguments: []string{"-run", "Nobody"}, fails: "no test ran"},
+		"a compile error":            {folder: "broken", fails: "tests failed"},
+		"a filter with no matches":   {folder: "tiny", arguments: []string{"-run", "Nobody"}, fails: "no test ran"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			allowed, err := parseSkips(c.skips)

@@ -251,7 +251,7 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 			}
 			all = append(all, proceeded)
 		}
-		assert.Len(t, all, maxHandshakes, "a host leaves room for the next one")
+		assert.Len(t, all, maxHandshakes, "one host leaves capacity for the next")
 		_, other := waits("192.0.2.2:1")
 		require.NoError(t, <-other, "another host need not wait")
 		f.clock.Advance(handshakeWindow)

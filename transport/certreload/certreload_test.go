@@ -167,10 +167,10 @@ func TestFilesAreUsedOnlyAsAPair(t *testing.T) {
 	require.Same(t, first, m.keeper.Current())
 	require.Contains(t, m.logged(), certs.ErrKey.Error())
 	m.keeper.Refresh()
-	require.Empty(t, m.logged(), "it says so once")
+	require.Empty(t, m.logged(), "logged only once")
 	require.True(t, m.keeper.FilesUnusable())
 	m.keeper.Reload()
-	require.Contains(t, m.logged(), "keeping the current ones", "but somebody who asks gets an answer")
+	require.Contains(t, m.logged(), "keeping the current ones", "an explicit reload logs it again")
 
 	m.change(func() { m.err = errors.New("no such file") })
 	m.keeper.Refresh()

@@ -107,7 +107,7 @@ func TestHandshake(t *testing.T) {
 	}{
 		{name: "client at a node", server: n1, client: alice},
 		{name: "node at a node", server: n1, client: n2},
-		{name: "stranger at a node", server: n1, client: mallory, clientErr: certs.ErrUnknownCA},
+		{name: "untrusted client", server: n1, client: mallory, clientErr: certs.ErrUnknownCA},
 		{name: "strange node at a node", server: n1, client: malloryNode, clientErr: certs.ErrUnknownCA},
 		{name: "client at a strange node", server: malloryNode, client: alice, clientErr: certs.ErrUnknownCA},
 		{name: "client at a client", server: alice, client: n1, clientErr: certs.ErrKind},

@@ -52,7 +52,7 @@ func TestCacheSurvivesDNSFailure(t *testing.T) {
 			{"silence, for a name that was never dialed", response{after: time.Hour}, "10.0.0.2"},
 			{"a failure", response{}, "10.0.0.2"},
 			{"a move", response{address: "10.0.0.3"}, "10.0.0.3"},
-			{"a late answer", response{"10.0.0.4", time.Second}, "10.0.0.3"},
+			{"a late response", response{"10.0.0.4", time.Second}, "10.0.0.3"},
 			{"the next dial", response{"10.0.0.4", time.Second}, "10.0.0.4"},
 		} {
 			server.Store(&step.says)

@@ -16,7 +16,7 @@ func TestWindowsLimitedPerPrincipal(t *testing.T) {
 		open := func(peer transport.Peer) (connection context.Context, end func()) {
 			ctx, cancel := context.WithCancel(t.Context())
 			ctx = s.begin(ctx)
-			assert.False(t, s.grow(ctx, 1), "nobody knows yet whose connection it is")
+			assert.False(t, s.grow(ctx, 1), "the peer is not authenticated yet")
 			s.accept(ctx, peer)
 			return ctx, cancel
 		}

@@ -92,7 +92,7 @@ func TestDial(t *testing.T) {
 		{name: "a foreign cluster", tcp: &line{err: foreign}, quic: blocked(), err: certs.ErrUnknownCA, after: rejectionTimeout, dials: 2},
 		{name: "the node rejects", tcp: &line{err: declined}, err: transport.ErrRejected, dials: 1},
 		{name: "the node is busy", tcp: &line{err: authn.ErrOverloaded}, err: transport.ErrBusy, dials: 1},
-		{name: "nothing answers", tcp: blocked(), quic: blocked(), err: transport.ErrUnreachable, after: headStart + never, dials: 2},
+		{name: "no response", tcp: blocked(), quic: blocked(), err: transport.ErrUnreachable, after: headStart + never, dials: 2},
 		{name: "only QUIC", asked: transport.QUIC, quic: blocked(), err: transport.ErrUnreachable, after: never, dials: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -74,7 +74,7 @@ func TestDial_Addresses(t *testing.T) {
 			{"port 0", "127.0.0.1:0", transport.ErrAddress},
 			{"port too large", "127.0.0.1:70000", transport.ErrAddress},
 			{"named port", "127.0.0.1:lockstep", transport.ErrAddress},
-			{"a name that nobody has", "no-such-host.invalid:7000", transport.ErrUnreachable},
+			{"an unknown host", "no-such-host.invalid:7000", transport.ErrUnreachable},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				_, err := client.Dial(limited(t), c.address)

@@ -106,7 +106,7 @@ func TestDial_Names(t *testing.T) {
 			_, err := dialing(t, via, client, alive).Dial(limited(t), address)
 			require.NoError(t, err)
 		})
-		t.Run("the DNS server does not answer for IPv6", func(t *testing.T) {
+		t.Run("the DNS server does not respond for IPv6", func(t *testing.T) {
 			r := named("127.0.0.1")
 			r.silent = "ip6"
 			_, err := dialing(t, via, client, r).Dial(limited(t), address)
@@ -131,7 +131,7 @@ func TestDial_Names(t *testing.T) {
 			require.ErrorIs(t, err, transport.ErrUnreachable)
 			require.ErrorContains(t, err, "locks.example.org: no such host")
 		})
-		t.Run("no DNS server answers", func(t *testing.T) {
+		t.Run("no DNS server responds", func(t *testing.T) {
 			r := named()
 			r.silent = "all"
 			r.asked = make(chan struct{}, 2)

@@ -124,12 +124,12 @@ func TestSocketsLimitedPerHost(t *testing.T) {
 		report := capacity.Report{}
 		n.Measure(report)
 		require.GreaterOrEqual(t, report[capacity.TCPSockets].Percent(), 100.0)
-		require.Equal(t, 1, kept(6, true), "there is room for a node")
+		require.Equal(t, 1, kept(6, true), "there is capacity for a node")
 		silent()
 		require.Equal(t, cfg.MaxSockets, open(all))
 		clock.Sleep(cfg.HandshakeTimeout)
 		synctest.Wait()
-		require.Equal(t, 14, open(all), "silent sockets are closed, and have evicted no known peer")
+		require.Equal(t, 14, open(all), "idle sockets are closed without evicting a known peer")
 	})
 }
 

@@ -72,21 +72,21 @@ func TestPortAdmits(t *testing.T) {
 		silent, deaf     time.Duration
 		want             string
 	}{
-		"plain":                     {cfg: tcp.PortConfig{Plain: true}, want: "*"},
-		"plain where TLS is needed": {cfg: tcp.PortConfig{Anonymous: true}, want: tcp.ErrPlain.Error()},
-		"TLS":                       {tls: true, want: "*"},
-		"certificate":               {cfg: open, tls: true, certificate: true, want: "*alice"},
-		"TLS 1.2":                   {tls: true, version: tls.VersionTLS12},
-		"TLS 1.2 as an option":      {cfg: older, tls: true, certificate: true, version: tls.VersionTLS12, want: "*alice"},
-		"TLS 1.1":                   {cfg: older, tls: true, version: tls.VersionTLS11},
-		"silent stranger":           {cfg: tcp.PortConfig{Plain: true}, silent: 11 * time.Second},
-		"silent stranger with TLS":  {tls: true, silent: 11 * time.Second},
-		"silent anonymous":          {cfg: open, silent: time.Hour, want: "*"},
-		"slow reader":               {cfg: open, deaf: 29 * time.Second, want: "*"},
-		"no reader":                 {cfg: open, deaf: 31 * time.Second},
-		"inside":                    {cfg: from("10.0.0.0/8"), want: "*"},
-		"outside":                   {cfg: from("10.1.0.0/16"), want: tcp.ErrOutside.Error()},
-		"outside with TLS":          {cfg: from("10.1.0.0/16"), tls: true, certificate: true},
+		"plain":                         {cfg: tcp.PortConfig{Plain: true}, want: "*"},
+		"plain where TLS is needed":     {cfg: tcp.PortConfig{Anonymous: true}, want: tcp.ErrPlain.Error()},
+		"TLS":                           {tls: true, want: "*"},
+		"certificate":                   {cfg: open, tls: true, certificate: true, want: "*alice"},
+		"TLS 1.2":                       {tls: true, version: tls.VersionTLS12},
+		"TLS 1.2 as an option":          {cfg: older, tls: true, certificate: true, version: tls.VersionTLS12, want: "*alice"},
+		"TLS 1.1":                       {cfg: older, tls: true, version: tls.VersionTLS11},
+		"idle unauthenticated":          {cfg: tcp.PortConfig{Plain: true}, silent: 11 * time.Second},
+		"idle unauthenticated with TLS": {tls: true, silent: 11 * time.Second},
+		"idle anonymous":                {cfg: open, silent: time.Hour, want: "*"},
+		"slow reader":                   {cfg: open, deaf: 29 * time.Second, want: "*"},
+		"no reader":                     {cfg: open, deaf: 31 * time.Second},
+		"inside":                        {cfg: from("10.0.0.0/8"), want: "*"},
+		"outside":                       {cfg: from("10.1.0.0/16"), want: tcp.ErrOutside.Error()},
+		"outside with TLS":              {cfg: from("10.1.0.0/16"), tls: true, certificate: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -132,7 +132,7 @@ func TestActsAreValidOnBothSides(t *testing.T) {
 			require.NoError(t, s.Act(t.Context(), history.Act{Path: "/a", Valid: c.before}, func() bool { return c.after }))
 			act := <-said
 			require.NotNil(t, act.Act)
-			assert.False(t, act.Act.Valid, "nobody knows yet")
+			assert.False(t, act.Act.Valid, "validity is not known yet")
 			s.output.sendRequest(Request{Done: true})
 			next := <-said
 			assert.Equal(t, c.want, next.Still)

@@ -113,7 +113,7 @@ func TestCutIsOneWay(t *testing.T) {
 	_, err = e.server.WriteTo([]byte("again"), from)
 	require.NoError(t, err)
 	got, _ = e.read(e.peer, timeout)
-	require.Equal(t, "again", got, "what was cut off is lost, and nothing after it")
+	require.Equal(t, "again", got, "only data sent during the partition is lost")
 }
 
 func TestCutFlowsRecover(t *testing.T) {

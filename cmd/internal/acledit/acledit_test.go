@@ -68,7 +68,7 @@ func TestLossesListActiveUsage(t *testing.T) {
 		return p.Losses()
 	}
 	assert.Empty(t, losses(list, list))
-	assert.Empty(t, losses(list, admin.ACL{}), "without rules, everybody may do everything")
+	assert.Empty(t, losses(list, admin.ACL{}), "an empty ACL allows everything")
 	less := admin.ACL{Rules: list.Rules[:1]}
 	assert.Equal(t, []Loss{
 		{Principal: "a", Held: []string{"/a/1"}, Waiting: []string{"/a/2"}, Everything: true},
@@ -88,7 +88,7 @@ func TestServerRejectionsArePredicted(t *testing.T) {
 			before: list, after: Allow(list, admin.AccessRule{Principal: "c", Path: "/c", Permissions: admin.PermissionRead}),
 			author: "ops",
 		},
-		"nobody governs": {
+		"no admin": {
 			before: list, after: admin.ACL{Rules: list.Rules[1:]}, author: "ops", want: "could never be changed again", final: true,
 		},
 		"no rules any more":  {before: list, author: "ops", want: "disables access control"},

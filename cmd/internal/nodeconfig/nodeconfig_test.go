@@ -145,7 +145,7 @@ func TestValidate(t *testing.T) {
 		{"absurd timeout", "heartbeat-timeout: 1s", "heartbeat-timeout: 9999h", "is outside the range 50ms to 1m0s"},
 		{"no key", "  key: /etc/lockstep/node-key.pem\n", "", "tls.key: is missing"},
 		{"Redis on the node's port", "log:", "redis: {listen: ':7411'}\nlog:", "redis.listen: uses the same port as listen"},
-		{"Redis for everybody", "log:", "redis: {listen: ':6379', anonymous: app}\nlog:", "allowed networks in redis.from"},
+		{"unrestricted Redis", "log:", "redis: {listen: ':6379', anonymous: app}\nlog:", "allowed networks in redis.from"},
 		{"Redis as a node", "log:", "redis: {listen: 'localhost:6379', anonymous: node/n1}\nlog:", "are reserved for nodes"},
 		{"anonymous as a switch", "log:", "redis: {listen: 'localhost:6379', anonymous: false}\nlog:", "is not a Boolean option"},
 		{"Redis at no host", "log:", "redis: {listen: ':6379', advertise: '0.0.0.0:6379'}\nlog:", "redis.advertise: clients cannot connect"},

@@ -57,7 +57,7 @@ func TestIncompleteHistoryWarning(t *testing.T) {
 	assert.Empty(t, Unknown(&whole))
 	assert.Contains(t, Unknown(&admin.History{Nodes: past.Nodes}), "n3: it did not answer")
 	assert.NotEmpty(t, Unknown(&admin.History{Nodes: past.Nodes[:2], More: true}))
-	assert.Empty(t, Unknown(past), "a record that was found is an answer")
+	assert.Empty(t, Unknown(past), "a matching record is conclusive")
 }
 
 func historyTable(t *testing.T, v HistoryView, records ...admin.HistoryRecord) string {

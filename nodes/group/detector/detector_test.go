@@ -114,7 +114,7 @@ func play(t *testing.T, f func(t *testing.T, c *cluster)) {
 			go n.Run(ctx)
 		}
 		mono.Sleep(10 * every)
-		c.expect(t, 0, 0, "while the leader answers")
+		c.expect(t, 0, 0, "while the leader is responding")
 		f(t, c)
 		cancel()
 		mono.Sleep(time.Minute) // let delayed responses finish
@@ -151,7 +151,7 @@ func TestNoElectionAfterVotingInNextTerm(t *testing.T) {
 		}
 		c.with(func() { c.nodes["n2"].term = 8 })
 		mono.Sleep(every * 6 / 10)
-		c.expect(t, 0, 0, "n3's answer is about term 7")
+		c.expect(t, 0, 0, "n3's response is for term 7")
 	})
 }
 
@@ -181,7 +181,7 @@ func TestRestartedLeaderIsDetected(t *testing.T) {
 	play(t, func(t *testing.T, c *cluster) {
 		c.with(func() { c.nodes["n1"].leads = false })
 		mono.Sleep(6 * every)
-		c.expect(t, 1, 0, "it answers, but nobody leads")
+		c.expect(t, 1, 0, "the node responds, but there is no leader")
 	})
 }
 
@@ -197,7 +197,7 @@ func TestPartitionedNodeIsNotDisruptive(t *testing.T) {
 		})
 		c.with(func() { c.delay["n3"] = -1 })
 		mono.Sleep(time.Minute)
-		c.expect(t, 0, 0, "nobody agrees")
+		c.expect(t, 0, 0, "no other node agrees")
 	})
 }
 
@@ -261,7 +261,7 @@ func TestHeartbeatsOfAnIdleLeaderReplaceTheTimer(t *testing.T) {
 		c.with(func() { c.delay["n1"], c.nodes["n1"].ticks, c.nodes["n2"].ticks = -1, 0, 0 })
 		beat(20)
 		c.with(func() {
-			assert.Zero(t, c.nodes["n1"].ticks, "the leader has nobody to watch")
+			assert.Zero(t, c.nodes["n1"].ticks, "the leader monitors no node")
 			assert.Equal(t, 20, c.nodes["n2"].ticks)
 		})
 		mono.Sleep(2 * every)

@@ -56,7 +56,7 @@ func TestHeartbeatConfirmedAfterSilenceWasProposedNeedsAlive(t *testing.T) {
 	table.Opened(1, ttl, 0)
 	require.Equal(t, expiry.Fine, table.Arrived(1))
 	require.Len(t, table.Advance(ttl/4), 1)
-	assert.Equal(t, expiry.NeedsAlive, table.Acknowledge(1, time.Second), "the round ended after Silent was proposed")
+	assert.Equal(t, expiry.NeedsAlive, table.Acknowledge(1, time.Second), "the round ended after Unresponsive was proposed")
 	assert.Equal(t, expiry.Fine, table.Alive(1, table.Silences(1), 3*time.Second))
 	assert.Equal(t, expiry.Fine, table.Acknowledge(1, 4*time.Second))
 }
@@ -67,7 +67,7 @@ func TestAliveDoesNotCoverSilenceProposedAfterIt(t *testing.T) {
 	require.Len(t, table.Advance(ttl/4), 1)
 	proposed := table.Silences(1)
 	require.Len(t, table.Advance(ttl/2), 1, "before Alive is applied")
-	assert.Equal(t, expiry.NeedsAlive, table.Alive(1, proposed, ttl/2-1), "the log has Alive, then Silent")
+	assert.Equal(t, expiry.NeedsAlive, table.Alive(1, proposed, ttl/2-1), "the log has Alive, then Unresponsive")
 	assert.Equal(t, expiry.NeedsAlive, table.Acknowledge(1, ttl/2))
 	assert.Equal(t, expiry.Fine, table.Alive(1, table.Silences(1), ttl/2))
 }

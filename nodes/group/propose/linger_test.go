@@ -34,7 +34,7 @@ func TestEntryWaitsForUnblockedClients(t *testing.T) {
 		"a hand-off":               {results: []engine.Result{done}, handOffs: []uint32{1}, later: 2},
 		"a hand-off and a waiter":  {results: []engine.Result{done, queued}, handOffs: []uint32{1}, later: 2},
 		"only waiters":             {results: []engine.Result{queued, queued}, later: 1},
-		"clients that answer fast": {results: []engine.Result{done, done}, atOnce: 1},
+		"fast clients":             {results: []engine.Result{done, done}, atOnce: 1},
 		"faster than the proposer": {results: []engine.Result{done, done}, pushed: 1, later: 1},
 		"a third client":           {results: []engine.Result{done, done}, before: 1, later: 2},
 	} {

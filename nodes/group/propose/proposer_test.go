@@ -35,7 +35,7 @@ func TestCommandsBatchedWhileEntryInFlight(t *testing.T) {
 	assert.Greater(t, next.Time, stamp, "stamped when it was closed")
 	l.commit(next, term)
 	for i, w := range others {
-		assert.Equal(t, uint32(i+1), (<-w).result.(*engine.Done).Position.N, "each gets its own answer")
+		assert.Equal(t, uint32(i+1), (<-w).result.(*engine.Done).Position.N, "each gets its own response")
 	}
 	assert.Equal(t, []uint64{1, 2}, o.committed, "marks were taken before the entries were handed over")
 	assert.Equal(t, uint64(11), p.Stats().Commands)
@@ -49,7 +49,7 @@ func TestEntryWaitsForFollowUpCommands(t *testing.T) {
 	submit(t, p, 10)
 	l.commit(first, term)
 	second := <-l.entries
-	require.Len(t, second.Commands, 10, "after an entry of one command nobody is waited for")
+	require.Len(t, second.Commands, 10, "no lingering after a single-command entry")
 	late := submit(t, p, 3)
 	const took = time.Millisecond
 	clock.Advance(took)
@@ -394,7 +394,7 @@ func TestThrottledPrincipalsShareNextEntry(t *testing.T) {
 		exhausted(1)
 		next(1, 0, "the log has been idle")
 		exhausted(3)
-		next(3, 20*time.Millisecond, "nobody else needs an entry")
+		next(3, 20*time.Millisecond, "nothing else needs an entry")
 		exhausted(3)
 		submit(t, p, 1)
 		next(4, 0, "another principal does not wait, and takes them along")

@@ -89,7 +89,7 @@ func TestStaleAckDoesNotConfirmLaterRequest(t *testing.T) {
 	assert.Empty(t, second.served, "it arrived after the round began")
 	require.Len(t, e.asked, 4, "a round of its own begins")
 	rounds.Response("n3", 7, e.asked[0].nonce)
-	assert.Empty(t, second.served, "the answer was given before the request arrived, for all we know")
+	assert.Empty(t, second.served, "the response may predate the request")
 	rounds.Response("n3", 7, e.asked[2].nonce)
 	assert.Len(t, second.served, 1)
 }

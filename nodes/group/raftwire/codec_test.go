@@ -145,7 +145,7 @@ func TestGarbageIsRejected(t *testing.T) {
 		"empty":                    {},
 		"unknown message":          {99},
 		"a reply":                  {byte(msgVoteReply), 1, 1},
-		"cut off":                  {byte(msgVote), 1},
+		"truncated":                {byte(msgVote), 1},
 		"too long":                 append(encodeTimeoutNow(nil, nil), 0),
 		"unknown flags":            {byte(msgVote), 1, 1, 1, 0x80},
 		"more entries than bytes":  appendUints([]byte{byte(msgAppend)}, 1, 1, 1, 1, 1000),

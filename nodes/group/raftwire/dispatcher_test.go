@@ -119,7 +119,7 @@ func TestU9_InstallBlocksOtherRequests(t *testing.T) {
 	require.Eventually(t, func() bool { return !g.passing.TryRLock() || unlockRead(g) }, waitLong, waitStep)
 	select {
 	case rpc := <-g.consumer:
-		t.Fatalf("%T was handed to Raft before the answer to what came before it", rpc.Command)
+		t.Fatalf("%T was passed to Raft before the previous RPC got its response", rpc.Command)
 	default:
 	}
 	first.Respond(&raft.AppendEntriesResponse{}, nil)

@@ -101,7 +101,7 @@ func TestU9_DelayedInstallationChangesNothing(t *testing.T) {
 
 		out := leader.install(follower.name, leader.raft.Term(), meta, data)
 		_, err := out.Read()
-		require.NoError(t, err, "it is answered")
+		require.NoError(t, err, "the request gets a response")
 		after := follower.raft.Stats()
 		require.EqualValues(t, 1, after.Installs)
 		require.EqualValues(t, 1, after.InstallsDrained)

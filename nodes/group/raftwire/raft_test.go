@@ -306,13 +306,13 @@ func TestTransfer(t *testing.T) {
 			c.until("it leads", next.raft.Leading)
 			require.Equal(t, next, c.leader())
 		},
-		"to anybody": func(t *testing.T, c *cluster, leader, follower *node) {
+		"to any node": func(t *testing.T, c *cluster, leader, follower *node) {
 			t.Helper()
 			was := c.leader()
 			require.NoError(t, was.raft.Transfer(t.Context(), ""))
 			require.NotEqual(t, was, c.leader())
 		},
-		"to a stranger": func(t *testing.T, c *cluster, leader, follower *node) {
+		"to an unknown node": func(t *testing.T, c *cluster, leader, follower *node) {
 			t.Helper()
 			require.ErrorContains(t, c.leader().raft.Transfer(t.Context(), "n9"), "n9 is not a voter")
 		},
@@ -417,7 +417,7 @@ func TestU14_ElectionNeedsDemotedVoter(t *testing.T) {
 		defer cancel()
 		require.ErrorIs(t, leader.raft.Demote(ctx, others[2].name), raftwire.ErrUnknownOutcome)
 		require.Len(t, others[2].raft.Voters(), 3, "the change has reached it")
-		require.Len(t, others[0].raft.Voters(), 4, "and nobody else")
+		require.Len(t, others[0].raft.Voters(), 4, "no other voters")
 		leader.crash()
 		c.agreed(c.propose("y"))
 		require.Len(t, others[0].raft.Voters(), 3)

@@ -73,7 +73,7 @@ func TestU8_EveryBadByteHalts(t *testing.T) {
 		"in the term":      func(e *raft.Log) { e.Term++ },
 		"in the type":      func(e *raft.Log) { e.Type = raft.LogNoop },
 		"in the index":     func(e *raft.Log) { e.Index++ },
-		"cut off":          func(e *raft.Log) { e.Data = e.Data[:5] },
+		"truncated":        func(e *raft.Log) { e.Data = e.Data[:5] },
 		"gone":             func(e *raft.Log) { e.Data = nil },
 		"another entry": func(e *raft.Log) {
 			other := &raft.Log{Index: 3, Term: 1, Data: []byte("entry 3")}
@@ -285,7 +285,7 @@ func TestDamagedTermOrVoteIsRejectedAtTheStart(t *testing.T) {
 	for _, key := range []string{keyCurrentTerm, keyVote} {
 		for name, change := range map[string]func([]byte) []byte{
 			"flipped bit": func(b []byte) []byte { b[0] ^= 1; return b },
-			"cut off":     func(b []byte) []byte { return b[:3] },
+			"truncated":   func(b []byte) []byte { return b[:3] },
 			"other key's": func([]byte) []byte { return sealValue("other", make([]byte, 12)) },
 			"too short":   func([]byte) []byte { return sealValue(key, []byte{1}) },
 		} {
@@ -343,8 +343,8 @@ func TestCacheMatchesStore(t *testing.T) {
 		require.Equal(t, storedErr, cachedErr, "index %d", index)
 		require.Equal(t, stored, cached, "index %d", index)
 	}
-	require.Less(t, disk.reads, cacheEntries, "the cache has answered")
-	require.NotZero(t, disk.reads, "the store has answered")
+	require.Less(t, disk.reads, cacheEntries, "some reads hit the cache")
+	require.NotZero(t, disk.reads, "some reads hit the store")
 }
 
 func TestU4_JoinAtTheStart(t *testing.T) {

@@ -112,7 +112,7 @@ func TestHistoryByteLimit(t *testing.T) {
 			Position: at(51, 1), Kind: engine.EventValueSet, Path: "/a", Value: &engine.Value{Data: strings.Repeat("v", 500), Version: 1},
 		}}},
 	})
-	assert.EqualValues(t, 2, h.Stats().Kept, "a value takes room, too")
+	assert.EqualValues(t, 2, h.Stats().Kept, "values count toward the limit")
 }
 
 func TestSlowReaderDetectsGap(t *testing.T) {

@@ -50,7 +50,7 @@ func TestPrincipalsWithoutStreamsAreForgotten(t *testing.T) {
 	returns := p.enter("returns")
 	p.leave(returns)
 	stays := p.enter("stays")
-	assert.Same(t, returns, p.enter("returns"), "while there is room, a principal cannot lose its debt by reconnecting")
+	assert.Same(t, returns, p.enter("returns"), "below capacity, a principal cannot clear its debt by reconnecting")
 	for i := range 3 * pruneThreshold {
 		p.leave(p.enter(string(rune(i))))
 	}

@@ -81,7 +81,7 @@ func (w *quicPair) lost(t *testing.T, c transport.Conn) {
 		require.ErrorIs(t, context.Cause(c.Context()), transport.ErrLost)
 		require.ErrorContains(t, context.Cause(c.Context()), "restarted")
 	case <-w.ctx.Done():
-		t.Fatal("nobody noticed")
+		t.Fatal("the reset was not detected")
 	}
 }
 

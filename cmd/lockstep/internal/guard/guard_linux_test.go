@@ -169,13 +169,13 @@ func TestSignalReachesTheCommandOnce(t *testing.T) {
 		want int
 	}{
 		"only to lockstep": {func(p *Process) { p.Relay(syscall.SIGUSR2, time.Now()) }, 1},
-		"to everybody": {func(p *Process) {
+		"to all processes": {func(p *Process) {
 			for _, pid := range []int{p.command.first, p.guard} {
 				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))
 			}
 			p.Relay(syscall.SIGUSR2, time.Now())
 		}, 1},
-		"to everybody, relayed late": {func(p *Process) {
+		"to all processes, relayed late": {func(p *Process) {
 			received := time.Now()
 			for _, pid := range []int{p.command.first, p.guard} {
 				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))
@@ -183,7 +183,7 @@ func TestSignalReachesTheCommandOnce(t *testing.T) {
 			time.Sleep(4 * signalWindow)
 			p.Relay(syscall.SIGUSR2, received)
 		}, 1},
-		"to everybody, lockstep first": {func(p *Process) {
+		"to all processes, lockstep first": {func(p *Process) {
 			p.Relay(syscall.SIGUSR2, time.Now())
 			for _, pid := range []int{p.guard, p.command.first} {
 				require.NoError(t, syscall.Kill(pid, syscall.SIGUSR2))

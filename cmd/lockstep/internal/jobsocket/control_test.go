@@ -111,7 +111,7 @@ func TestDisconnectCancelsRequest(t *testing.T) {
 	select {
 	case <-g.gaveUp:
 	case <-time.After(10 * time.Second):
-		t.Fatal("nobody gave the conversion up")
+		t.Fatal("the conversion was not canceled")
 	}
 }
 

@@ -128,21 +128,21 @@ func TestAccess(t *testing.T) {
 		says                    string
 	}{
 		"probe":                              {both, "/healthz", "", "", 200, "secret"},
-		"nothing shown":                      {both, "/metrics", "", "", 401, "send the token"},
+		"no credentials":                     {both, "/metrics", "", "", 401, "send the token"},
 		"token":                              {both, "/metrics", token, "", 200, "secret"},
 		"wrong token":                        {both, "/metrics", token + "0", "", 401, "the token does not match"},
 		"empty token":                        {both, "/metrics", " ", "", 401, "permission denied"},
 		"certificate":                        {both, "/metrics", "", "prometheus", 200, "secret"},
 		"certificate that matches a pattern": {Access{Principals: []string{"prom*"}}, "/metrics", "", "prometheus", 200, "secret"},
 		"revoked certificate":                {revoked, "/metrics", "", "prometheus", 401, "it is revoked"},
-		"certificate of somebody else":       {both, "/metrics", "", "backup", 401, "admin.principals"},
-		"somebody else with the token":       {both, "/metrics", token, "backup", 200, "secret"},
+		"unlisted principal":                 {both, "/metrics", "", "backup", 401, "admin.principals"},
+		"unlisted principal with the token":  {both, "/metrics", token, "backup", 200, "secret"},
 		"probe with another certificate":     {both, "/healthz", "", "backup", 200, "secret"},
-		"nobody has access": {
+		"no access configured": {
 			Access{}, "/metrics", token, "prometheus", 401, "until admin.token or admin.principals is configured",
 		},
-		"token without a file":                 {Access{Principals: []string{"x"}}, "/metrics", token, "", 401, "permission denied"},
-		"the token's file has become unusable": {Access{Token: write(t, token, 0o644)}, "/metrics", token, "", 401, "lockstepd serve --check"},
+		"token without a file": {Access{Principals: []string{"x"}}, "/metrics", token, "", 401, "permission denied"},
+		"unusable token file":  {Access{Token: write(t, token, 0o644)}, "/metrics", token, "", 401, "lockstepd serve --check"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			address := start(t, Config{TLS: TLS(a.node(t), nil), Access: c.access})
@@ -191,14 +191,14 @@ func TestBrowserRequests(t *testing.T) {
 		"any name with the token": {
 			withToken, false, "/metrics", "lockstep-0.lockstep.svc:7421", "Authorization: Bearer " + token, 200,
 		},
-		"any name with TLS":                       {withToken, true, "/healthz", "lockstep-0.lockstep.svc:7421", "", 200},
-		"a link on another page":                  {everybody, false, "/metrics", "", "Sec-Fetch-Site: cross-site", 403},
-		"a script of another page":                {withToken, true, "/healthz", "", "Origin: https://evil.example", 403},
-		"a script without a page":                 {everybody, false, "/metrics", "", "Origin: null", 403},
-		"a script of another server here":         {everybody, false, "/metrics", "localhost:7421", "Origin: http://localhost:3000", 403},
-		"a page of this server":                   {everybody, false, "/metrics", "localhost:7421", "Origin: http://localhost:7421", 200},
-		"an address that somebody enters":         {everybody, false, "/metrics", "", "Sec-Fetch-Site: none", 200},
-		"a script of another page with the token": {withToken, false, "/metrics", "", "Sec-Fetch-Site: cross-site", 403},
+		"any name with TLS":                {withToken, true, "/healthz", "lockstep-0.lockstep.svc:7421", "", 200},
+		"cross-site link":                  {everybody, false, "/metrics", "", "Sec-Fetch-Site: cross-site", 403},
+		"cross-site script":                {withToken, true, "/healthz", "", "Origin: https://evil.example", 403},
+		"a script without a page":          {everybody, false, "/metrics", "", "Origin: null", 403},
+		"a script of another server here":  {everybody, false, "/metrics", "localhost:7421", "Origin: http://localhost:3000", 403},
+		"a page of this server":            {everybody, false, "/metrics", "localhost:7421", "Origin: http://localhost:7421", 200},
+		"URL typed by the user":            {everybody, false, "/metrics", "", "Sec-Fetch-Site: none", 200},
+		"cross-site script with the token": {withToken, false, "/metrics", "", "Sec-Fetch-Site: cross-site", 403},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg, scheme := Config{Access: c.access}, "http://"

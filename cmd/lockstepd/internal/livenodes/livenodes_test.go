@@ -31,8 +31,8 @@ func TestRejectingNodeIsLive(t *testing.T) {
 				assert.Equal(t, who == "a member", run[node].Rejects == "", "%s: %+v", who, run[node])
 				assert.Equal(t, who == "a member", run[node].Index > 0, "%s: %+v", who, run[node])
 			}
-			assert.NotContains(t, run, "n3", "it is silent")
-			assert.Equal(t, who == "a stranger", run["n4"].Rejects != "", "another node answers there")
+			assert.NotContains(t, run, "n3", "n3 is unresponsive")
+			assert.Equal(t, who == "a stranger", run["n4"].Rejects != "", "another node responds at that address")
 		}
 	})
 }
