@@ -237,7 +237,7 @@ func jobServer(t *testing.T, c *harness.Cluster) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "Makefile"), []byte(
 		"all: a b\na b:\n\t@+"+harness.Binary(t, "lockstep")+
 			" lock /wrapped/make/$@ -- $(MAKE) --no-print-directory sub\nsub: 1 2\n1 2:\n\t@echo part\n"), 0o600))
-	cmd := exec.Command("make", "-j3")
+	cmd := exec.Command("make", "-j3", "--no-print-directory")
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "LOCKSTEP_DATA="+c.Data, "MAKEFLAGS=")
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
