@@ -116,6 +116,7 @@ func Generate(seed uint64, limits Limits) Plan {
 	}
 	d.mildFaults(random.New(seed, random.GenerateFaults, 1))
 	d.postpone(d.setUpTime() - time.Second)
+	d.plan.Settings.raiseWatchBuffer() // must follow directed, which can change the latency
 	d.plan.Settings.LiveWithin = d.liveWithin()
 	return d.plan
 }

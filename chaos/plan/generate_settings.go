@@ -70,6 +70,20 @@ func (d *generator) bounds(r *rand.Rand) {
 	}
 }
 
+// raiseWatchBuffer grows a tiny watch buffer until it can deliver minCommands events per second. A
+// watch resubscribes after each overflow, so it may advance by only one buffer per round trip.
+func (s *Settings) raiseWatchBuffer() {
+	for i, b := range tinylimits.All {
+		if b.String() != "client.MaxWatchBuffer" || s.Bounds[i] == 0 {
+			continue
+		}
+		s.Bounds[i] = max(s.Bounds[i], 1+int(minCommands*2*(s.Latency+s.Jitter)/time.Second))
+		if s.Bounds[i] > b.Max {
+			s.Bounds[i] = 0 // use the production size
+		}
+	}
+}
+
 // mutexDelays delays goroutines between critical sections, in half of the simulated runs. A delay
 // may outlast a round trip on a fast network, but stays far below every timeout.
 func (d *generator) mutexDelays(r *rand.Rand) {

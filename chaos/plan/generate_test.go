@@ -356,3 +356,16 @@ func TestFaultsWaitForSlowClientsInDirectedPlan(t *testing.T) {
 		require.Greater(t, f.At, 2*time.Second)
 	}
 }
+
+func TestTinyWatchBufferKeepsUpWithCluster(t *testing.T) {
+	smallest := client.MaxWatchBuffer
+	for seed := range uint64(200) {
+		p := Generate(seed, Limits{})
+		require.NoError(t, p.Validate())
+		buffer := p.Settings.Bounds.Or("client.MaxWatchBuffer", client.MaxWatchBuffer)
+		roundTrip := 2 * (p.Settings.Latency + p.Settings.Jitter)
+		require.GreaterOrEqual(t, float64(buffer), minCommands*roundTrip.Seconds(), "seed %d", seed)
+		smallest = min(smallest, buffer)
+	}
+	assert.Equal(t, 1, smallest, "fast links still use the smallest buffer")
+}
