@@ -25,3 +25,6 @@ func WithDialQueue(deps Deps) Deps {
 	deps.dials = &dialLimiter{queues: map[string]*dialQueue{}}
 	return deps
 }
+
+// UnlessLost exposes unlessLost, so that tests can lose a grant after a request's initial checks.
+var UnlessLost = unlessLost

@@ -100,6 +100,16 @@ func (h *held) endValidityLocked(why error) {
 	h.margin = s.cluster.mono().AfterFunc(margin, h.endMargin)
 }
 
+// grantLostError is a context cause that records which grant interrupted a wait. Checking the grants
+// afterward is not enough, because a closing session reports a new error on every check.
+type grantLostError struct {
+	grant *Grant
+	why   error
+}
+
+func (e *grantLostError) Error() string { return e.why.Error() }
+func (e *grantLostError) Unwrap() error { return e.why }
+
 // unlessLost calls wait with a context that is canceled if any unreleased grant is lost. In that case
 // it returns the grant and its loss error. Without this, work that is blocked on a nested lock could
 // not stop within the margin.
@@ -110,13 +120,16 @@ func unlessLost(ctx context.Context, grants []*Grant, wait func(context.Context)
 	held, cancel := context.WithCancelCause(withoutDetachedGrants(ctx))
 	defer cancel(nil)
 	for _, g := range grants {
-		defer g.cancelOnLoss(cancel)()
+		defer g.cancelOnLoss(func(why error) { cancel(&grantLostError{grant: g, why: why}) })()
 	}
 	err := wait(held)
 	if !errors.Is(err, context.Canceled) {
 		return nil, err
 	}
-	for _, g := range grants {
+	if e, is := errors.AsType[*grantLostError](context.Cause(held)); is {
+		return e.grant, e.why
+	}
+	for _, g := range grants { // ctx may be derived from a grant's context, which is canceled first
 		if loss := g.loss(); loss != nil && errors.Is(context.Cause(held), loss) {
 			return g, loss
 		}

@@ -156,6 +156,24 @@ func TestNestedWaitEndsWithAnEnclosingGrant(t *testing.T) {
 	})
 }
 
+func TestNestedWaitReportsAClosingSessionAsALoss(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		s := session(t, h.client)
+		outer := acquire(t, s, "/outer")
+		h.delay(100*time.Millisecond, 100*time.Millisecond)
+		ended := make(chan error, 1)
+		go func() { ended <- s.End(t.Context()) }()
+		<-outer.Context().Done()
+		lost, err := client.UnlessLost(t.Context(), []*client.Grant{outer}, func(ctx context.Context) error {
+			assert.NoError(t, <-ended)
+			return errOf(s.Acquire(ctx, "/inner"))
+		})
+		require.ErrorIs(t, err, client.ErrLost)
+		require.NotErrorIs(t, err, client.ErrTimeout)
+		assert.Same(t, outer, lost)
+	})
+}
+
 func TestUpgradeReportsALossWhileWaiting(t *testing.T) {
 	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
 		shared := client.WithMode(client.ModeShared)
