@@ -250,8 +250,10 @@ func (t *Table) forgiveOwnStall(now Instant) {
 	}
 	testprobe.Reached(testprobe.LeaseForgaveItsOwnStall)
 	for _, row := range t.rows {
-		row.deadline += late
-		row.counted = min(row.counted+late, now)
+		// A session that was opened or renewed after the stall began only lost the time since then.
+		lost := min(late, max(now-row.counted, 0))
+		row.deadline += lost
+		row.counted += lost
 	}
 	for _, row := range t.due {
 		row.wake = row.next()

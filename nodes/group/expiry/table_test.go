@@ -93,6 +93,19 @@ func TestLeaderStallExtendsDeadlines(t *testing.T) {
 	assert.Empty(t, expiries(table.Advance(planned+stall+ttl-ttl/4-1)))
 }
 
+// A leader that resumes from a stall may open or renew a session before it calls Advance.
+func TestStallBeforeLastHeartbeatDoesNotExtendDeadline(t *testing.T) {
+	const resumed = 2 * ttl
+	table := expiry.New(0, nil)
+	table.Opened(1, ttl, 0)
+	_, _ = table.Plan()
+	require.Equal(t, expiry.Fine, table.Acknowledge(1, resumed))
+	table.Opened(2, ttl, resumed)
+	assert.Empty(t, table.Advance(resumed))
+	assert.Empty(t, expiries(table.Advance(resumed+ttl-1)))
+	assert.Len(t, expiries(table.Advance(resumed+ttl)), 2)
+}
+
 func TestLateButNotStalledStillExpiresOnTime(t *testing.T) {
 	table := expiry.New(0, nil)
 	table.Opened(1, ttl, 0)

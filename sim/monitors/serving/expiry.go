@@ -85,7 +85,8 @@ func (l *leadership) checkSilence(id uint64) {
 	l.require(silenceIsTrue, s.silence <= passed, "%s recorded %v without heartbeats for session %d, but only %v elapsed",
 		l.name, s.silence, id, passed)
 	if s.alive {
-		l.require(silenceIsTrue, s.silence < s.ttl, "%s did not expire session %d after a full TTL (%v) without heartbeats", l.name, id, s.ttl)
+		l.require(silenceIsTrue, s.silence < s.ttl, "%s recorded session %d as unresponsive for its full TTL (%v) instead of expiring it",
+			l.name, id, s.ttl)
 	}
 }
 
