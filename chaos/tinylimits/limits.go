@@ -67,7 +67,7 @@ var All = [...]Limit{
 	{Package: "nodes/group/watch", Name: "pruneThreshold", Min: 1, Max: 2},
 	{Package: "nodes/group/watch", Name: "FrameEvents", Min: 1, Max: 4, Configured: true},
 	{Package: "nodes/group/watch", Name: "ListingLocks", Min: 1, Max: 4, Configured: true},
-	{Package: "nodes/peerrpc", Name: "queueBytes", Min: 1400, Max: 2400}, // must fit a view request plus its padding
+	{Package: "nodes/peerrpc", Name: "queueBytes", Min: 1660, Max: 2660}, // must fit a view request plus its padding
 	{Package: "nodes/serve", Name: "minPruneSize", Min: 1, Max: 4},
 	{Package: "nodes/serve", Name: "pruneBucketsAt", Min: 1, Max: 2},
 	{Package: "nodes/serve", Name: "maxHeartbeatBatches", Min: 1, Max: 4},
