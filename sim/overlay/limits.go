@@ -36,6 +36,9 @@ func (o Overlay) Instrument(root, out string) error {
 	if err := weaveMutexes(o, root, write); err != nil {
 		return err
 	}
+	if err := weaveCPUTime(o, root, write); err != nil {
+		return err
+	}
 	return weaveTracking(o, root, write)
 }
 

@@ -64,3 +64,18 @@ func withDelayPoints(file, source string) string {
 	}
 	return woven.String()
 }
+
+// weaveCPUTime passes the watch limiter's measurements through tunable.CPUTime, because they include injected delays.
+func weaveCPUTime(o Overlay, root string, write func(file string, text []byte) error) error {
+	const name, elapsed = "nodes/group/watch/stream.go", "p.deps.Clock.Since(p.began)"
+	file := filepath.Join(root, name)
+	source, err := os.ReadFile(cmp.Or(o.Replace[file], file))
+	if err != nil {
+		return err
+	}
+	woven := strings.ReplaceAll(string(source), elapsed, "cpu_.CPUTime("+elapsed+")")
+	if woven == string(source) {
+		return fmt.Errorf("%s does not contain %s; adapt sim/overlay to the code", name, elapsed)
+	}
+	return write(name, packageClause.ReplaceAll([]byte(woven), []byte(`$0; import cpu_ "lockstep/sim/tunable"`)))
+}

@@ -34,3 +34,11 @@ func TestDelayPointsSurroundCriticalSections(t *testing.T) {
 	require.Regexp(t, `Delay\(\d+\); s.mu.RLock\(\) // why\n\ts.mu.RUnlock\(\); tunable_.Delay\(\d+\)\n\tdefer mu.Unlock\(\)\n`, woven)
 	require.Contains(t, withDelayPoints("a.go", "func g() {\n\tmu.Lock()\n}\n"+f), woven, "IDs do not depend on other functions")
 }
+
+func TestWatchLimiterUsesSimulatedCPUTime(t *testing.T) {
+	o := New()
+	require.NoError(t, o.Instrument("../..", t.TempDir()))
+	woven, err := os.ReadFile(o.Replace[filepath.Join("../..", "nodes/group/watch/stream.go")])
+	require.NoError(t, err)
+	require.Contains(t, string(woven), "p.work += min(cpu_.CPUTime(")
+}

@@ -1,5 +1,7 @@
 package tunable
 
+import "time"
+
 // variables does not change after all packages are initialized.
 var variables = map[string]*int{}
 
@@ -27,3 +29,7 @@ func Track[T any](object *T) *T {
 // Delay is called between critical sections, with the ID of the calling line. The simulator may
 // replace it before any product code runs.
 var Delay = func(uint32) {}
+
+// CPUTime converts the duration of a watch stream's time slice to the CPU time that is charged for
+// it. The simulator may replace it before any product code runs.
+var CPUTime = func(elapsed time.Duration) time.Duration { return elapsed }

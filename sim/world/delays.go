@@ -68,3 +68,15 @@ func (w *World) delayAtMutex(point uint32) {
 	defer d.sleeping.Add(-1)
 	time.Sleep(wait) //nolint:forbidigo // runs in virtual time
 }
+
+// cpuTime implements tunable.CPUTime. Computation takes no virtual time, so elapsed consists of
+// injected delays. One busy delay point sleeps 2% of the time, which is a principal's entire CPU
+// budget for watches. That exercises throttling, but like any other overload it must end at healing.
+func (w *World) cpuTime(elapsed time.Duration) time.Duration {
+	select {
+	case <-w.healed:
+		return 0
+	default:
+		return elapsed
+	}
+}

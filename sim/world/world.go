@@ -150,6 +150,7 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		targets = append(targets, c.clusters[i])
 	}
 	tunable.Delay = c.clusters[0].delayAtMutex
+	tunable.CPUTime = c.clusters[0].cpuTime
 	c.nemesis = nemesis.New(p, targets[0], c.record, targets[1:]...)
 	testprobe.Listen(testprobe.ConfirmAsked, func() { c.nemesis.Happened(fault.EventQuorumCheck, "") })
 	return c.clusters[0], c.clusters[0].addOthers()
