@@ -365,3 +365,13 @@ func TestKillDaemons(t *testing.T) {
 }
 
 func relayNow(p *Process, sig syscall.Signal) { p.Relay(sig, time.Now()) }
+
+// A signal to the process group can end the main process before the guard has read its own copy.
+func TestStalledGuardStillWaitsForAStopSignal(t *testing.T) {
+	p, out := shell(t, long, family)
+	child(t, out)
+	g := supervisor{setup: setup{grace: long}, command: p.command, ended: time.Now().Add(-time.Second)}
+	assert.False(t, g.mayFinish())
+	g.polls = pollsPerWindow
+	assert.True(t, g.mayFinish())
+}

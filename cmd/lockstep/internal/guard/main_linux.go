@@ -23,6 +23,8 @@ const (
 	// signalWindow is the expected maximum delay between lockstep and the guard receiving the same
 	// broadcast signal from a terminal or service manager.
 	signalWindow = 50 * time.Millisecond
+	// pollsPerWindow is how many times the guard polls during signalWindow after the main process exits.
+	pollsPerWindow = 5
 )
 
 // init takes over the process if it was launched by Start, and never returns in that case.
@@ -148,8 +150,9 @@ type supervisor struct {
 	received, relays [32]time.Time
 	// stopSignal is the most recent stop signal, or 0.
 	stopSignal syscall.Signal
-	// ended is the time at which the main process exited.
+	// ended is the time at which the main process exited, and polls counts the timer wakeups since then.
 	ended time.Time
+	polls int
 }
 
 // start starts the command's main process.
@@ -245,9 +248,10 @@ func (g *supervisor) run() int {
 			g.handleSignal(sig.(syscall.Signal))
 		case <-exits:
 			exits = nil
-			g.ended = time.Now()
+			g.ended, g.polls = time.Now(), 0
 		case <-fired:
 		case <-timer.C:
+			g.polls++
 		}
 		if exits == nil && g.mayFinish() {
 			return g.finish()
@@ -313,7 +317,7 @@ func (g *supervisor) check() time.Duration {
 		g.send(syscall.Signal(sig))
 	}
 	if !g.ended.IsZero() {
-		next = min(next, signalWindow/5)
+		next = min(next, signalWindow/pollsPerWindow)
 	}
 	if g.killed {
 		return next
@@ -346,7 +350,8 @@ func (g *supervisor) mayFinish() bool {
 		return true
 	}
 	if g.stopSignal == 0 {
-		return time.Since(g.ended) > signalWindow
+		// Count polls, because a slow scan or a stall can use up the window before the signal is read.
+		return g.polls >= pollsPerWindow
 	}
 	return !slices.ContainsFunc(others, func(pid int) bool { return pid > 0 && handles(pid, g.stopSignal) })
 }
