@@ -136,6 +136,27 @@ func TestBarrierSkipsDeadParticipants(t *testing.T) {
 	})
 }
 
+// The restored log has no record of the participant's grant, so no event ever reports its end.
+func TestLeaveReturnsAfterRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{})
+		cl, _ := c.Connect(t)
+		backup := c.Backup()
+		for range 20 { // keep the restored log behind the position at which the barrier opens
+			_, err := cl.SetValue(t.Context(), "/other", []byte("x"))
+			require.NoError(t, err)
+		}
+		in, err := barrier.NewDouble("/steps", 1).Enter(t.Context(), cl, nil /* session */)
+		require.NoError(t, err)
+		c.Restore(backup)
+		<-c.Clocks().Mono.After(time.Minute)
+
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		require.NoError(t, in.Leave(ctx))
+	})
+}
+
 // Two participants start and finish together.
 func Example() {
 	ctx := context.Background()

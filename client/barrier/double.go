@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"time"
 
 	"lockstep/client"
 	"lockstep/client/internal/backend"
@@ -12,6 +13,10 @@ import (
 
 // maxRedirects limits how many times Enter follows the barrier to another cluster.
 const maxRedirects = 10
+
+// confirmInterval is how often Leave's watch is confirmed. Leave only needs the first confirmation,
+// which is requested immediately.
+const confirmInterval = 10 * time.Second
 
 // Double is a double barrier. Enter blocks until n participants have arrived, and Leave blocks until
 // all of them have finished. Each participant holds a shared lock. If a participant dies before the
@@ -28,9 +33,8 @@ func NewDouble(path string, n int) Double { return Double{path, n} }
 type Inside struct {
 	grant *client.Grant
 	c     *client.Client
-	// present holds the participants that had entered when the barrier opened. at is the log position of that list.
+	// present holds the participants that had entered when the barrier opened.
 	present map[client.Token]bool
-	at      client.Position
 }
 
 // Enter blocks until n participants, including the caller, have arrived. If ctx is done first, the
@@ -125,7 +129,10 @@ func (in *Inside) Leave(ctx context.Context) error {
 	}
 	// Leave does not wait for participants of the next round.
 	mine := maps.Clone(in.present)
-	for e, err := range in.c.Watch(ctx, in.grant.Path(), client.WatchExact(), client.WatchAfter(in.at)) {
+	// Start from a snapshot, because a restore may have invalidated the positions that Enter saw. A
+	// lagging node's snapshot can omit participants, so it only counts once the watch is confirmed.
+	confirmed := false
+	for e, err := range in.c.Watch(ctx, in.grant.Path(), client.WatchExact(), client.WatchListing(), client.WatchConfirm(confirmInterval)) {
 		var gone *client.CompactedError
 		switch {
 		case errors.As(err, &gone):
@@ -134,6 +141,10 @@ func (in *Inside) Leave(ctx context.Context) error {
 			return err
 		}
 		in.apply(e)
+		confirmed = confirmed || e.Kind == client.EventConfirmed
+		if !confirmed {
+			continue
+		}
 		maps.DeleteFunc(mine, func(t client.Token, _ bool) bool { return !in.present[t] })
 		if len(mine) == 0 {
 			return nil
@@ -157,5 +168,4 @@ func (in *Inside) apply(e client.Event) {
 	case client.EventGrantEnded:
 		delete(in.present, e.Token)
 	}
-	in.at = e.Position
 }
