@@ -43,8 +43,8 @@ type steadiness struct {
 	// follows tracks members that have been in contact with this leader. Other members may still have a
 	// higher term.
 	follows map[string]bool
-	// began is the index of the first entry since the last leader or membership change, or 0 if there
-	// has been none.
+	// began is the index of the first entry since the last leader change, membership change or failed
+	// transfer, or 0 if there has been none.
 	began uint64
 	// resumed is when entries started being applied again after the last event that could cause an election, or 0.
 	resumed time.Duration
@@ -146,6 +146,10 @@ func (s *steadiness) transfer(l history.Line, e history.Transfer) {
 	if e.Over {
 		if s.asked != 0 && e.From == s.leader && e.Error != "" {
 			s.broke([]uint64{s.asked, l.Seq}, "in a healthy cluster, %v", e)
+		}
+		if e.From == s.leader && e.To != "" && e.Error != "" {
+			// The target skips pre-vote, so it may have a higher term now. Earlier contact does not rule that out.
+			s.follows[e.To], s.began = false, 0
 		}
 		return
 	}

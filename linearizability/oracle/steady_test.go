@@ -27,6 +27,8 @@ func TestSteadyCatches(t *testing.T) {
 	leads := func(name string) history.Event {
 		return history.Entry{Changes: []history.Change{{Kind: history.ChangeLeadershipBegan, Name: name}}}
 	}
+	at := func(index uint64) history.Event { return history.Entry{Index: index} }
+	applied := func(index uint64) history.Event { return history.Applied{Node: "n2", Index: index} }
 	entry, wait := history.Entry{}, history.Call{}
 	asked, failed := history.Transfer{From: "n1", To: "n2"}, history.Transfer{From: "n1", To: "n2", Over: true, Error: "no"}
 	// n1 starts as the leader. The events are recorded three seconds apart, and then n2 becomes the leader.
@@ -52,6 +54,11 @@ func TestSteadyCatches(t *testing.T) {
 		"a transfer to another node":      {events{history.Transfer{From: "n1", To: "n3"}}, 1},
 		"a transfer that fails":           {events{asked, failed}, 1},
 		"a transfer that is disturbed":    {events{asked, cut("n2", "n3"), failed}, 0},
+		"a transfer target that returns":  {events{asked, crash("n2"), failed, entry, entry, start("n2")}, 0},
+		"a transfer target that is down":  {events{asked, crash("n2"), failed, entry, entry}, 1},
+		"a bystander that returns":        {events{asked, crash("n3"), failed, entry, entry, start("n3")}, 1},
+		"a target with only old entries":  {events{at(1), asked, cut("n1", "n2"), failed, at(2), applied(1), at(3), at(4)}, 0},
+		"a target that has caught up":     {events{at(1), asked, cut("n1", "n2"), failed, at(2), applied(2), at(3), at(4)}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log history.Log
