@@ -51,7 +51,7 @@ func (b internalAPI) SessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
 }
 
 // Origin returns the cluster's name, or "" if the cluster is not in a federation.
-func (b internalAPI) Origin() string { return string(b.cluster.origin()) }
+func (b internalAPI) Origin() string { return b.cluster.origin().Cluster }
 
 func (b internalAPI) SetGrantOrigin(g *GrantInfo) { b.cluster.origin().grant(g) }
 

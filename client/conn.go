@@ -313,7 +313,7 @@ type sessionHooks struct{ session *Session }
 
 func (h sessionHooks) Credential() clienthooks.Credential {
 	s := h.session
-	return clienthooks.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: string(s.cluster.origin())}
+	return clienthooks.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: s.cluster.origin().Cluster}
 }
 
 func (h sessionHooks) UseFullHolds() {

@@ -14,6 +14,9 @@ import (
 	"lockstep/transport/simnet"
 )
 
+// fakeEpoch is the epoch in which the fake cluster starts.
+const fakeEpoch = 7
+
 // service is a fake cluster whose nodes share a single state. It can inject faults that are hard to
 // trigger in a real cluster.
 type service struct {
@@ -94,7 +97,7 @@ func newService(t *testing.T, nodes ...string) *service {
 	s := &service{
 		ctx:      t.Context(),
 		net:      simnet.New(realClocks(), simnet.DefaultConfig()),
-		epoch:    7,
+		epoch:    fakeEpoch,
 		sessions: make(map[uint64]*fakeSession), locks: make(map[string]*fakeLock), executed: make(map[[2]uint64]int),
 	}
 	t.Cleanup(s.net.Close)

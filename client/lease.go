@@ -237,7 +237,7 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 	for _, g := range response.GetAnd() {
 		l.grants = append(l.grants, grantInfo(g))
 	}
-	forEach(l.grants, origin(l.Cluster()).grant)
+	forEach(l.grants, l.origin().grant)
 	remaining := cmp.Or(time.Duration(response.GetHoldRemainingNs()), unlimitedValidity)
 	l.span = validity.Later(l.span, validity.Since(q.first, validity.HoldLength(remaining)), l.now())
 	return false, nil
@@ -245,11 +245,13 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 
 // Cluster returns the name of the lease's cluster. It returns "" outside a federation or if the
 // cluster is not yet known.
-func (l *Lease) Cluster() string {
+func (l *Lease) Cluster() string { return l.origin().Cluster }
+
+func (l *Lease) origin() origin {
 	if cluster := l.cluster.Load(); cluster != nil {
-		return string(cluster.origin())
+		return cluster.origin()
 	}
-	return ""
+	return origin{}
 }
 
 // askLease sends a request to the lease's cluster. The secret does not identify the cluster, so the

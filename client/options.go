@@ -308,6 +308,7 @@ func WatchConfirm(interval time.Duration) WatchOption {
 func WatchExact() WatchOption { return func(o *watchOptions) { o.exact = true } }
 
 // WatchAfter starts the watch with the events after p. By default a watch starts with the next event.
+// If the cluster has been restored since p, the watch starts with a [*CompactedError].
 func WatchAfter(p Position) WatchOption { return func(o *watchOptions) { o.after = &p } }
 
 // WatchListing starts the watch with an [EventListing], which holds a snapshot of the current locks.

@@ -48,47 +48,51 @@ func timeOfDay(ns int64) time.Time {
 	return time.Unix(0, ns).UTC()
 }
 
-// origin is the name of the cluster that sent a response, or empty outside a federation. Its methods tag
-// responses with that name, because positions, log times and session IDs are only meaningful within one cluster.
-type origin string
+// origin identifies the cluster and epoch that a response came from. Its methods tag responses with
+// them, because positions, log times and session IDs are only meaningful within one log.
+type origin logpos.Log
 
 func (c *Cluster) origin() origin {
-	if !c.federated.Load() {
-		return ""
+	var o origin
+	if c.federated.Load() {
+		o.Cluster = c.Name()
 	}
-	return origin(c.Name())
+	if epoch := c.Epoch(); epoch > 1 {
+		o.Epoch = epoch
+	}
+	return o
 }
 
 func (o origin) position(p *Position) {
 	if *p != (Position{}) {
-		*p = Position(logpos.Position(*p).In(string(o)))
+		*p = Position(logpos.Position(*p).In(logpos.Log(o)))
 	}
 }
 
 func (o origin) grant(g *GrantInfo) { o.position(&g.Since) }
 
 func (o origin) lock(l *LockInfo) {
-	l.Cluster = string(o)
+	l.Cluster = o.Cluster
 	forEach(l.Holders, o.grant)
 }
 
 func (o origin) waiter(w *WaiterInfo) {
-	w.Cluster = string(o)
+	w.Cluster = o.Cluster
 	o.position(&w.Since)
 }
 
 func (o origin) session(s *SessionInfo) {
-	s.Cluster = string(o)
+	s.Cluster = o.Cluster
 	o.position(&s.Opened)
 }
 
 func (o origin) read(r *ReadInfo) {
-	r.Cluster = string(o)
+	r.Cluster = o.Cluster
 	o.position(&r.Position)
 }
 
 func (o origin) event(e *Event) {
-	e.Cluster = string(o)
+	e.Cluster = o.Cluster
 	o.position(&e.Position)
 	forEach(e.Locks, o.lock)
 }

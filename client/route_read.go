@@ -178,7 +178,7 @@ func listByPath[T pathItem, U any](
 				return
 			}
 			m.last, m.unread[i] = m.unread[i][0], m.unread[i][1:]
-			if !yield(convert(origin(l.read.Cluster), m.last), nil) {
+			if !yield(convert(origin{Cluster: l.read.Cluster, Epoch: l.read.Position.origin().Epoch}, m.last), nil) {
 				return
 			}
 			if len(m.unread[i]) == 0 && m.pages[i].response.more {

@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -47,15 +49,17 @@ type LogTime time.Duration
 func (t LogTime) Sub(u LogTime) time.Duration { return time.Duration(t - u) }
 
 // Position is an opaque point in a cluster's history. Pass it to [WatchAfter] to resume a watch. The
-// zero Position precedes all others. Discard saved positions after restoring or recovering the cluster.
+// zero Position precedes all others.
 type Position logpos.Position
 
 // Compare returns -1, 0 or +1 if p is before, equal to or after q. Both must come from the same
-// cluster.
+// cluster and epoch.
 func (p Position) Compare(q Position) int { return logpos.Position(p).Compare(logpos.Position(q)) }
 
 // Cluster returns the name of the cluster that the position belongs to, or "" outside a federation.
-func (p Position) Cluster() string { return logpos.Position(p).Cluster() }
+func (p Position) Cluster() string { return p.origin().Cluster }
+
+func (p Position) origin() origin { return origin(logpos.Position(p).Log()) }
 
 // String returns the position in the format accepted by [ParsePosition].
 func (p Position) String() string {
@@ -64,28 +68,35 @@ func (p Position) String() string {
 	if at.N() != ^uint32(0) {
 		text += fmt.Sprintf(".%d", at.N())
 	}
-	if at.Cluster() != "" {
-		text += "@" + at.Cluster()
+	if epoch := at.Log().Epoch; epoch != 0 {
+		text += fmt.Sprintf("-%d", epoch)
+	}
+	if p.Cluster() != "" {
+		text += "@" + p.Cluster()
 	}
 	return text
 }
 
 // ParsePosition parses the result of String.
 func ParsePosition(s string) (Position, error) {
-	numbers, cluster, _ := strings.Cut(s, "@")
-	index, n, dotted := strings.Cut(numbers, ".")
-	i, err := strconv.ParseUint(index, 10, 64)
-	if err != nil {
-		return Position{}, invalid("", "invalid position %q: expected INDEX or INDEX.N", s)
+	rest, cluster, _ := strings.Cut(s, "@")
+	rest, epoch, epochErr := cutNumber(rest, "-", 0)
+	rest, n, nErr := cutNumber(rest, ".", math.MaxUint32)
+	index, err := strconv.ParseUint(rest, 10, 64)
+	if cmp.Or(epochErr, nErr, err) != nil || n > math.MaxUint32 {
+		return Position{}, invalid("", "invalid position %q: expected a position from a watch or listing, such as 1042.1", s)
 	}
-	if !dotted {
-		return Position(logpos.At(i, ^uint32(0)).In(cluster)), nil
+	return Position(logpos.At(index, uint32(n)).In(logpos.Log{Cluster: cluster, Epoch: epoch})), nil
+}
+
+// cutNumber splits s at sep and parses the number after it. If s has no sep, the number is fallback.
+func cutNumber(s, sep string, fallback uint64) (before string, n uint64, err error) {
+	before, digits, found := strings.Cut(s, sep)
+	if !found {
+		return s, fallback, nil
 	}
-	m, err := strconv.ParseUint(n, 10, 32)
-	if err != nil {
-		return Position{}, invalid("", "invalid position %q: expected INDEX or INDEX.N", s)
-	}
-	return Position(logpos.At(i, uint32(m)).In(cluster)), nil
+	n, err = strconv.ParseUint(digits, 10, 64)
+	return before, n, err
 }
 
 // MarshalText implements encoding.TextMarshaler.

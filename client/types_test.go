@@ -38,7 +38,8 @@ func TestPositionsAreOpaque(t *testing.T) {
 
 func TestProp_PositionsPrintAndParse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := Position(logpos.At(rapid.Uint64().Draw(t, "index"), rapid.Uint32().Draw(t, "n")))
+		log := logpos.Log{Cluster: rapid.SampledFrom([]string{"", "east-1"}).Draw(t, "cluster"), Epoch: rapid.Uint64().Draw(t, "epoch")}
+		p := Position(logpos.At(rapid.Uint64().Draw(t, "index"), rapid.Uint32().Draw(t, "n")).In(log))
 		q, err := ParsePosition(p.String())
 		require.NoError(t, err)
 		require.Equal(t, p, q)
@@ -49,7 +50,7 @@ func TestProp_PositionsPrintAndParse(t *testing.T) {
 		require.NoError(t, parsed.UnmarshalText(text))
 		require.Equal(t, token, parsed)
 	})
-	for _, bad := range []string{"", "x", "1.", "1.x", "-1", "1.2.3", "1.4294967296"} {
+	for _, bad := range []string{"", "x", "1.", "1.x", "-1", "1.2.3", "1-", "1-x", "1.4294967296"} {
 		_, err := ParsePosition(bad)
 		require.ErrorIs(t, err, ErrInvalid, bad)
 	}

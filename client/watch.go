@@ -113,6 +113,8 @@ type watch struct {
 	// after is the log position to resume from. If the watch needs a snapshot, the snapshot must be at
 	// least this recent. If after is nil, the watch starts with the next event.
 	after *Position
+	// epochUnchecked is set while after is a position from the caller, which may predate a restore.
+	epochUnchecked bool
 	// replaying is set if the watch may be far behind the latest event.
 	replaying bool
 	// listing is set if the watch needs a snapshot of the current locks. If gone is not nil, the
@@ -210,6 +212,22 @@ func (w *watch) stop() {
 		w.untrack()
 	}
 	w.hub.remove(w)
+}
+
+// checkEpochLocked discards a starting position from another epoch. The client must be connected.
+func (w *watch) checkEpochLocked() {
+	if w.epochUnchecked && w.after != nil && w.after.origin().Epoch != w.hub.link.cluster.origin().Epoch {
+		w.restoredLocked()
+	}
+	w.epochUnchecked = false
+}
+
+// restoredLocked discards the watch's position, so that it restarts with a snapshot.
+func (w *watch) restoredLocked() {
+	if w.after != nil {
+		w.after, w.listing = nil, true
+		w.gone = &CompactedError{Restored: true}
+	}
 }
 
 // caughtUpLocked reports whether the watch has received all events up to p.

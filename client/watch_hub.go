@@ -55,6 +55,7 @@ func (h *watchHub) add(prefix string, o watchOptions) *watch {
 	}
 	w := &watch{hub: h, topic: h.topics[key], after: o.after, replaying: o.after != nil, listing: o.listing, changed: make(chan struct{}, 1)}
 	w.expects, w.changed = o.expects, cmp.Or(o.changed, w.changed)
+	w.epochUnchecked = o.after != nil && *o.after != Position{}
 	w.topic.watches[w] = struct{}{}
 	if o.confirm > 0 {
 		w.confirmTimer, w.confirmInterval = h.link.cluster.mono().NewTimer(0), o.confirm
@@ -129,11 +130,7 @@ func (h *watchHub) restored() {
 		h.detachLocked()
 	}
 	for w := range h.allLocked() {
-		if w.after != nil {
-			w.after = nil
-			w.listing = true
-			w.gone = &CompactedError{Restored: true}
-		}
+		w.restoredLocked()
 	}
 }
 

@@ -93,6 +93,7 @@ func (h *watchHub) startLocked(w *watch) {
 	if h.conn == nil || !w.needsSubscriptionLocked() {
 		return
 	}
+	w.checkEpochLocked()
 	if h.channel == nil {
 		h.openLocked()
 		return

@@ -124,3 +124,44 @@ func TestWatchConfirmsFreshness(t *testing.T) {
 		}
 	})
 }
+
+// The restored cluster reuses log indexes, so an old position would silently skip its events.
+func TestWatchAfterPositionFromBeforeRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{})
+		write := func(cl *client.Client, times int) client.Position {
+			for range times {
+				require.NoError(t, errOf(cl.SetValue(t.Context(), "/a", []byte("x"))))
+			}
+			_, read, err := cl.GetLock(t.Context(), "/a")
+			require.NoError(t, err)
+			saved, err := client.ParsePosition(read.Position.String())
+			require.NoError(t, err)
+			return saved
+		}
+		cl, _ := c.connect(t)
+		for range 2 { // once from the first epoch, and once from a restored one
+			backup := c.Backup()
+			old := write(cl, 20)
+			c.Restore(backup)
+			<-mono.After(time.Minute)
+			current := write(cl, 40)
+			write(cl, 1)
+
+			fresh, _ := c.connect(t)
+			for _, watcher := range []*client.Client{cl, fresh} {
+				for _, err := range watcher.Watch(t.Context(), "/a", client.WatchAfter(old)) {
+					var gone *client.CompactedError
+					require.ErrorAs(t, err, &gone)
+					assert.True(t, gone.Restored)
+					assert.Len(t, gone.Locks, 1)
+					break
+				}
+				for _, err := range watcher.Watch(t.Context(), "/a", client.WatchAfter(current)) {
+					require.NoError(t, err)
+					break
+				}
+			}
+		}
+	})
+}

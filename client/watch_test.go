@@ -132,7 +132,7 @@ func TestWatchFromAPosition(t *testing.T) {
 		w.happen(10)
 		c := s.connect(t, "c")
 		var got []Token
-		for e, err := range c.Watch(t.Context(), "/", WatchAfter(Position(logpos.At(7, 1))), WatchExact()) {
+		for e, err := range c.Watch(t.Context(), "/", WatchAfter(fakePosition(7)), WatchExact()) {
 			require.NoError(t, err)
 			got = append(got, e.Token)
 			if len(got) == 3 {
@@ -159,7 +159,7 @@ func TestWatchWithListing(t *testing.T) {
 		require.NoError(t, <-done)
 		require.Len(t, got, 2)
 		assert.Equal(t, EventListing, got[0].Kind)
-		assert.Equal(t, Position(logpos.At(3, 1)), got[0].Position)
+		assert.Equal(t, fakePosition(3), got[0].Position)
 		require.Len(t, got[0].Locks, 2)
 		assert.Len(t, got[0].Locks[0].Holders, 2, "told in two records")
 		assert.EqualValues(t, 4, got[1].Token)
@@ -174,14 +174,14 @@ func TestWatchRelistsAfterCompaction(t *testing.T) {
 		w.oldest = 10
 		c := s.connect(t, "c")
 		n := 0
-		for e, err := range c.Watch(t.Context(), "/", WatchAfter(Position(logpos.At(3, 1)))) {
+		for e, err := range c.Watch(t.Context(), "/", WatchAfter(fakePosition(3))) {
 			n++
 			if n == 1 {
 				var gone *CompactedError
 				require.ErrorAs(t, err, &gone)
-				assert.Equal(t, Position(logpos.At(10, 1)), gone.Oldest)
+				assert.Equal(t, fakePosition(10), gone.Oldest)
 				assert.Len(t, gone.Locks, 2)
-				assert.Equal(t, Position(logpos.At(20, 1)), gone.Position)
+				assert.Equal(t, fakePosition(20), gone.Position)
 				w.happen(1)
 				continue
 			}
@@ -196,8 +196,8 @@ func TestWatchRelistsAfterCompaction(t *testing.T) {
 // the events already delivered.
 func TestListingIsNotOlderThanPastEvents(t *testing.T) {
 	for name, opts := range map[string][]WatchOption{
-		"history is gone": {WatchAfter(Position(logpos.At(8, 1)))},
-		"as asked for":    {WatchAfter(Position(logpos.At(8, 1))), WatchListing()},
+		"history is gone": {WatchAfter(fakePosition(8))},
+		"as asked for":    {WatchAfter(fakePosition(8)), WatchListing()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T) {
@@ -225,7 +225,7 @@ func TestListingIsNotOlderThanPastEvents(t *testing.T) {
 				w.happen(4)
 				time.Sleep(time.Minute) //nolint:forbidigo // virtual time
 				synctest.Wait()
-				require.Equal(t, []Position{Position(logpos.At(9, 1))}, listed)
+				require.Equal(t, []Position{fakePosition(9)}, listed)
 				cancel()
 				<-done
 			})
@@ -318,4 +318,9 @@ func TestWatchOverLimitIsIsolated(t *testing.T) {
 		cancel()
 		require.NoError(t, <-done)
 	})
+}
+
+// fakePosition returns the position of the first event at an index in the fake cluster's log.
+func fakePosition(index uint64) Position {
+	return Position(logpos.At(index, 1).In(logpos.Log{Epoch: fakeEpoch}))
 }

@@ -8,18 +8,26 @@ import "cmp"
 type Position struct {
 	index uint64
 	n     uint32
-	// cluster identifies the log. It is empty outside a federation.
-	cluster string
+	log   Log
+}
+
+// Log identifies the log that a position belongs to.
+type Log struct {
+	// Cluster is the cluster's name. It is empty outside a federation.
+	Cluster string
+	// Epoch is the cluster's epoch, or 0 if it has never been restored. A restored cluster reuses the
+	// indexes that were written after the backup.
+	Epoch uint64
 }
 
 // At returns the position of event n at a log index.
 func At(index uint64, n uint32) Position { return Position{index: index, n: n} }
 
-// In returns a copy of p for the given cluster.
-func (p Position) In(cluster string) Position { return Position{p.index, p.n, cluster} }
+// In returns a copy of p for the given log.
+func (p Position) In(log Log) Position { return Position{p.index, p.n, log} }
 
-// Cluster returns the cluster name set by In.
-func (p Position) Cluster() string { return p.cluster }
+// Log returns the log set by In.
+func (p Position) Log() Log { return p.log }
 
 // Index returns the index in the log.
 func (p Position) Index() uint64 { return p.index }
