@@ -157,6 +157,29 @@ func TestLeaveReturnsAfterRestore(t *testing.T) {
 	})
 }
 
+func TestRetriedLeaveIgnoresLaterParticipants(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		cl, _ := c.Connect(t)
+		enter := func() *barrier.Inside {
+			in, err := barrier.NewDouble("/steps", 1).Enter(t.Context(), cl, c.Session(t))
+			require.NoError(t, err)
+			return in
+		}
+		leave := func(in *barrier.Inside) error {
+			ctx, stop := context.WithTimeout(t.Context(), time.Second)
+			defer stop()
+			return in.Leave(ctx)
+		}
+		slow, in, later := enter(), enter(), enter()
+		require.ErrorIs(t, leave(in), client.ErrTimeout)
+		require.ErrorIs(t, leave(in), client.ErrTimeout, "a retry still waits for its own round")
+		require.NoError(t, leave(slow))
+		require.NoError(t, leave(in))
+		assert.True(t, later.Grant().Held())
+	})
+}
+
 // Two participants start and finish together.
 func Example() {
 	ctx := context.Background()

@@ -34,8 +34,11 @@ type Inside struct {
 	grant *client.Grant
 	c     *client.Client
 	// present holds the participants that had entered when the barrier opened.
-	present map[client.Token]bool
+	present participants
 }
+
+// participants is a set of participants, identified by their fencing tokens.
+type participants map[client.Token]bool
 
 // Enter blocks until n participants, including the caller, have arrived. If ctx is done first, the
 // caller is removed from the barrier. If s is nil, Enter uses the client's default session and follows
@@ -59,7 +62,7 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 		if err != nil {
 			return nil, err
 		}
-		in := &Inside{c: c, present: map[client.Token]bool{}}
+		in := &Inside{c: c, present: participants{}}
 		err = d.enter(ctx, in, owner, s)
 		if err == nil {
 			return in, nil
@@ -84,7 +87,7 @@ func (d Double) enter(ctx context.Context, in *Inside, c *client.Cluster, s *cli
 		if err != nil {
 			return errors.Join(err, in.withdraw(ctx))
 		}
-		in.apply(e)
+		in.present.apply(e)
 		if in.grant == nil {
 			in.grant, err = acquire(ctx, d.path, client.WithMode(client.ModeShared))
 			if err != nil {
@@ -127,8 +130,8 @@ func (in *Inside) Leave(ctx context.Context) error {
 	if err := in.grant.Release(ctx); err != nil && !errors.Is(err, client.ErrLost) {
 		return err
 	}
-	// Leave does not wait for participants of the next round.
-	mine := maps.Clone(in.present)
+	// Leave does not wait for participants of the next round. It keeps in.present intact for retries.
+	mine, current := maps.Clone(in.present), participants{}
 	// Start from a snapshot, because a restore may have invalidated the positions that Enter saw. A
 	// lagging node's snapshot can omit participants, so it only counts once the watch is confirmed.
 	confirmed := false
@@ -140,12 +143,12 @@ func (in *Inside) Leave(ctx context.Context) error {
 		case err != nil:
 			return err
 		}
-		in.apply(e)
+		current.apply(e)
 		confirmed = confirmed || e.Kind == client.EventConfirmed
 		if !confirmed {
 			continue
 		}
-		maps.DeleteFunc(mine, func(t client.Token, _ bool) bool { return !in.present[t] })
+		maps.DeleteFunc(mine, func(t client.Token, _ bool) bool { return !current[t] })
 		if len(mine) == 0 {
 			return nil
 		}
@@ -154,18 +157,18 @@ func (in *Inside) Leave(ctx context.Context) error {
 }
 
 // apply updates the set of participants.
-func (in *Inside) apply(e client.Event) {
+func (p participants) apply(e client.Event) {
 	switch e.Kind { //nolint:exhaustive // other events do not affect the participants
 	case client.EventListing:
-		clear(in.present)
+		clear(p)
 		for _, l := range e.Locks {
 			for _, h := range l.Holders {
-				in.present[h.Token] = true
+				p[h.Token] = true
 			}
 		}
 	case client.EventGranted:
-		in.present[e.Token] = true
+		p[e.Token] = true
 	case client.EventGrantEnded:
-		delete(in.present, e.Token)
+		delete(p, e.Token)
 	}
 }
