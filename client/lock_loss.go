@@ -130,7 +130,7 @@ func unlessLost(ctx context.Context, grants []*Grant, wait func(context.Context)
 		return e.grant, e.why
 	}
 	for _, g := range grants { // ctx may be derived from a grant's context, which is canceled first
-		if loss := g.loss(); loss != nil && errors.Is(context.Cause(held), loss) {
+		if loss := g.loss(); loss != nil && errors.Is(context.Cause(held), ErrLost) {
 			return g, loss
 		}
 	}

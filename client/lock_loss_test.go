@@ -157,21 +157,27 @@ func TestNestedWaitEndsWithAnEnclosingGrant(t *testing.T) {
 }
 
 func TestNestedWaitReportsAClosingSessionAsALoss(t *testing.T) {
-	withTimedHolder(t, func(t *testing.T, h timedHolder) {
-		s := session(t, h.client)
-		outer := acquire(t, s, "/outer")
-		h.delay(100*time.Millisecond, 100*time.Millisecond)
-		ended := make(chan error, 1)
-		go func() { ended <- s.End(t.Context()) }()
-		<-outer.Context().Done()
-		lost, err := client.UnlessLost(t.Context(), []*client.Grant{outer}, func(ctx context.Context) error {
-			assert.NoError(t, <-ended)
-			return errOf(s.Acquire(ctx, "/inner"))
+	for _, derived := range []bool{false, true} {
+		withTimedHolder(t, func(t *testing.T, h timedHolder) {
+			s := session(t, h.client)
+			outer := acquire(t, s, "/outer")
+			h.delay(100*time.Millisecond, 100*time.Millisecond)
+			ended := make(chan error, 1)
+			go func() { ended <- s.End(t.Context()) }()
+			<-outer.Context().Done()
+			ctx := t.Context()
+			if derived {
+				ctx = outer.Context()
+			}
+			lost, err := client.UnlessLost(ctx, []*client.Grant{outer}, func(ctx context.Context) error {
+				assert.NoError(t, <-ended)
+				return errOf(s.Acquire(ctx, "/inner"))
+			})
+			require.ErrorIs(t, err, client.ErrLost)
+			require.NotErrorIs(t, err, client.ErrTimeout)
+			assert.Same(t, outer, lost)
 		})
-		require.ErrorIs(t, err, client.ErrLost)
-		require.NotErrorIs(t, err, client.ErrTimeout)
-		assert.Same(t, outer, lost)
-	})
+	}
 }
 
 func TestUpgradeReportsALossWhileWaiting(t *testing.T) {
