@@ -76,7 +76,8 @@ func acceptsGzip(r *http.Request) bool {
 // Calls reports whether the web UI uses the API method at the given URL path.
 func Calls(path string) bool {
 	switch strings.TrimPrefix(path, "/lockstep.v1.") {
-	case "ClusterService/GetACL", "ClusterService/GetCluster", "ClusterService/GetRoutes", "ClusterService/ListMembers",
+	case "ClusterService/GetACL", "ClusterService/GetCluster", "ClusterService/GetRoutes",
+		"ClusterService/GetStatus", "ClusterService/ListMembers",
 		"LockService/Explain", "LockService/GetWaitGraph", "LockService/ListDeadlocks", "LockService/ListHistory", "LockService/ListLocks",
 		"LockService/Revoke", "LockService/Watch",
 		"SessionService/EndSession", "SessionService/ListSessions", "SessionService/OpenSession":

@@ -17,6 +17,7 @@ interface Methods extends Reads {
   "LockService/ListHistory": [v1.ListHistoryJson, v1.ListHistoryResponseJson];
   "ClusterService/GetCluster": [v1.GetClusterJson, v1.GetClusterResponseJson];
   "ClusterService/GetRoutes": [v1.GetRoutesJson, v1.GetRoutesResponseJson];
+  "ClusterService/GetStatus": [v1.GetStatusJson, v1.GetStatusResponseJson];
   "ClusterService/ListMembers": [v1.ListMembersJson, v1.ListMembersResponseJson];
 }
 

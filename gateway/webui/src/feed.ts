@@ -23,6 +23,7 @@ export class Feed {
   gap?: number;
 
   private after?: v1.PositionJson;
+  private epoch?: string;
   private closed = false;
 
   constructor(
@@ -48,7 +49,18 @@ export class Feed {
     this.closed = true;
   }
 
+  /** checkEpoch discards the position after a restore, because the restored cluster reuses log indexes. */
+  private async checkEpoch(): Promise<void> {
+    const { status } = await this.api.call("ClusterService/GetStatus", {});
+    if (this.after && status?.epoch !== this.epoch) {
+      this.after = undefined;
+      this.gap = Date.now();
+    }
+    this.epoch = status?.epoch;
+  }
+
   private async stream(): Promise<void> {
+    await this.checkEpoch();
     const stop = new AbortController();
     const watchdog = () => setTimeout(() => stop.abort(), 5 * pulse);
     const turnEnds = performance.now() + pulse / 2;

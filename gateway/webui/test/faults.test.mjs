@@ -70,5 +70,11 @@ test("a hidden tab sends nothing, and catches up", () =>
     await sleep(4000);
     assert.deepEqual(requests, []);
     await page.evaluate(hide, false);
-    await shows(page, /granted \/meanwhile/);
+    await shows(page, /^(?!.*were skipped).*granted \/meanwhile/);
+
+    // A new epoch means that the cluster was restored while the tab was hidden.
+    await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().endsWith("/Watch")), page.evaluate(hide, true)]);
+    await page.route("**/GetStatus", (route) => route.fulfill({ json: { status: { epoch: "2" } } }));
+    await page.evaluate(hide, false);
+    await shows(page, /Some events before .* were skipped/);
   }));
