@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -52,12 +53,14 @@ func timeOfDay(ns int64) time.Time {
 // them, because positions, log times and session IDs are only meaningful within one log.
 type origin logpos.Log
 
-func (c *Cluster) origin() origin {
+func (c *Cluster) origin() origin { return c.originIn(c.Epoch()) }
+
+func (c *Cluster) originIn(epoch uint64) origin {
 	var o origin
 	if c.federated.Load() {
 		o.Cluster = c.Name()
 	}
-	if epoch := c.Epoch(); epoch > 1 {
+	if epoch > 1 {
 		o.Epoch = epoch
 	}
 	return o
@@ -70,6 +73,12 @@ func (o origin) position(p *Position) {
 }
 
 func (o origin) grant(g *GrantInfo) { o.position(&g.Since) }
+
+func (o origin) rejection(err error) {
+	if e, is := errors.AsType[*Error](err); is && e.Holder != nil {
+		o.grant(e.Holder)
+	}
+}
 
 func (o origin) lock(l *LockInfo) {
 	l.Cluster = o.Cluster

@@ -25,7 +25,11 @@ func ask[A any](ctx context.Context, l *link, q *query, get func(*lockstepv1.Nod
 		r.err = q.unanswered(cause(ctx))
 		l.discard(&q.call)
 	}
-	return decodeResult(q, r, get)
+	response, err := decodeResult(q, r, get)
+	if r.frame.GetRejection() != nil {
+		l.cluster.origin().rejection(err)
+	}
+	return response, err
 }
 
 // decodeResult extracts a response body with get, or converts the response to an error.

@@ -184,6 +184,7 @@ func (r *request) respondLocked(f *lockstepv1.NodeFrame) {
 
 func (r *request) rejectedLocked(m *lockstepv1.Rejection) {
 	s, rejection := r.session, rejected(r.op, r.path, m)
+	s.cluster.origin().rejection(rejection)
 	switch {
 	case sessionOver(m):
 		r.decideLocked(decision{err: rejection})

@@ -49,7 +49,7 @@ type LogTime time.Duration
 func (t LogTime) Sub(u LogTime) time.Duration { return time.Duration(t - u) }
 
 // Position is an opaque point in a cluster's history. Pass it to [WatchAfter] to resume a watch. The
-// zero Position precedes all others.
+// zero Position precedes all others. Discard saved positions if you recreate a cluster from empty disks.
 type Position logpos.Position
 
 // Compare returns -1, 0 or +1 if p is before, equal to or after q. Both must come from the same

@@ -187,7 +187,7 @@ func (w *watch) take() (item watchItem, found bool) {
 
 func (w *watch) putLocked(item watchItem) {
 	if item.err == nil {
-		w.hub.link.cluster.origin().event(&item.event)
+		w.hub.originLocked().event(&item.event)
 	}
 	w.items = append(w.items, item)
 	select {
@@ -216,7 +216,7 @@ func (w *watch) stop() {
 
 // checkEpochLocked discards a starting position from another epoch. The client must be connected.
 func (w *watch) checkEpochLocked() {
-	if w.epochUnchecked && w.after != nil && w.after.origin().Epoch != w.hub.link.cluster.origin().Epoch {
+	if w.epochUnchecked && w.after != nil && w.after.origin().Epoch != w.hub.originLocked().Epoch {
 		w.restoredLocked()
 	}
 	w.epochUnchecked = false
@@ -264,7 +264,7 @@ func (w *watch) listedLocked(listing Event) {
 		listing.Locks = append(listing.Locks, l.Clone())
 	}
 	if w.gone != nil {
-		w.hub.link.cluster.origin().event(&listing)
+		w.hub.originLocked().event(&listing)
 		w.putLocked(watchItem{err: w.gone.with(listing)})
 	} else {
 		w.putLocked(watchItem{event: listing})

@@ -45,6 +45,15 @@ func (h *watchHub) allLocked() iter.Seq[*watch] {
 	}
 }
 
+// originLocked returns the origin of the hub's events. It uses the connection's epoch, because another
+// connection may have just discovered a newer one.
+func (h *watchHub) originLocked() origin {
+	if h.conn == nil {
+		return h.link.cluster.origin()
+	}
+	return h.link.cluster.originIn(h.conn.welcome.GetEpoch())
+}
+
 // add starts a watch, which the caller must stop.
 func (h *watchHub) add(prefix string, o watchOptions) *watch {
 	h.mu.Lock()
@@ -125,12 +134,14 @@ var errOldEpoch = errors.New("cluster started a new epoch")
 func (h *watchHub) restored() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.channel != nil { // another connection discovered the new epoch
+	if h.channel != nil || h.originLocked() != h.link.cluster.origin() { // another connection discovered the new epoch
 		h.conn.close(errOldEpoch)
 		h.detachLocked()
 	}
 	for w := range h.allLocked() {
-		w.restoredLocked()
+		if !w.epochUnchecked { // the caller's position may already be from the new epoch
+			w.restoredLocked()
+		}
 	}
 }
 

@@ -274,7 +274,7 @@ func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	case lockstepv1.WatchEnded_REASON_HISTORY_GONE:
 		testprobe.Reached(testprobe.ClientHistoryWasGone)
 		oldest := position(end.GetOldest())
-		h.link.cluster.origin().position(&oldest)
+		h.originLocked().position(&oldest)
 		for w := range s.watches {
 			if !w.caughtUpLocked(oldest) {
 				w.gone, w.listing = &CompactedError{Oldest: oldest}, true

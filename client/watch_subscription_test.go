@@ -163,5 +163,12 @@ func TestWatchAfterPositionFromBeforeRestore(t *testing.T) {
 				}
 			}
 		}
+
+		acquire(t, session(t, cl), "/held")
+		lock, _, err := cl.GetLock(t.Context(), "/held")
+		require.NoError(t, err)
+		var held *client.Error
+		require.ErrorAs(t, errOf(session(t, cl).Lock("/held").TryAcquire(t.Context())), &held)
+		assert.Equal(t, lock.Holders[0].Since, held.Holder.Since, "a rejection's position includes the epoch")
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/client"
+	"lockstep/internal/logpos"
 	"lockstep/linearizability/history"
 )
 
@@ -65,7 +66,7 @@ func (s *activeWatch) end() {
 func (s *activeWatch) seen(p client.Position, token client.Token) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.last.Compare(p) < 0 {
+	if s.last.Compare(p) < 0 || logpos.Position(p).Log().Epoch > logpos.Position(s.last).Log().Epoch {
 		s.last = p
 	}
 	s.newest = max(s.newest, token)

@@ -37,7 +37,7 @@ type Status struct {
 	Term    uint64          `json:"term"`
 	Leader  *client.Member  `json:"leader,omitempty"`
 	Members []client.Member `json:"members"`
-	// Position is the log position of the node's state.
+	// Position is the log position of the node's state. Use it to compare nodes, not to resume a watch.
 	Position    client.Position `json:"position"`
 	CommitIndex uint64          `json:"commit_index"`
 	LogTime     client.LogTime  `json:"log_time_ns"`

@@ -72,7 +72,7 @@ func List(ctx context.Context, c *client.Client, group string, opts ...client.Re
 
 // Watch returns an iterator that yields the current view of a group and a new view after every change. The first
 // view may lag behind the leader. If events are missed, Watch skips to the current view. Otherwise it behaves
-// like [client.Client.Watch]. Positions always increase, except when the group moves to another cluster.
+// like [client.Client.Watch]. Positions increase unless the cluster is restored or the group moves to another one.
 func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, error] {
 	return func(yield func(View, error) bool) {
 		r := rosterOf(group, nil)

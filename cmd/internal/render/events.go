@@ -28,7 +28,7 @@ func printEvent(w io.Writer, position client.Position, at time.Time, kind, text 
 	where := cmp.Or(onlyIf(position != client.Position{}, position.String()), none) // multi-cluster watches have no single position
 	p.printf(columns, where, clock(at), kind, text)
 	for _, l := range locks {
-		p.printf(columns, "", "", "  "+strings.ToLower(l.State.String()), lockLine(l))
+		p.printf(columns, strings.Repeat(" ", len(where)), "", "  "+strings.ToLower(l.State.String()), lockLine(l))
 	}
 	return p.print(w)
 }
