@@ -110,6 +110,7 @@ func (o *orphans) add(object any) {
 // them. It starts by killing all other clients, to verify that the nodes clean up after them.
 func (w *World) checkIdle(ctx context.Context, core nemesis.Core) error {
 	w.restoreSpeed()
+	w.stopImpostors()
 	var machines []*machine
 	connections := 0
 	for i, c := range w.Clients() {
@@ -135,6 +136,19 @@ func (w *World) checkIdle(ctx context.Context, core nemesis.Core) error {
 	close(w.closeClients)
 	defer close(w.endClients)
 	return w.awaitIdle(ctx, machines, 0 /* connections */, "after all clients were closed")
+}
+
+// stopImpostors kills the remaining stolen-key attackers. They send requests without backing off, so a
+// node under attack is not idle. Anything that the attack left behind is still reported as a leak.
+func (w *World) stopImpostors() {
+	for _, n := range w.intruders {
+		w.mu.Lock()
+		attacks := n.stolenKey
+		w.mu.Unlock()
+		if attacks {
+			_ = w.Expel(n.name) // only fails for unknown names
+		}
+	}
 }
 
 // restoreSpeed removes all remaining disk, CPU and link slowdowns. Otherwise, queues behind a slow
