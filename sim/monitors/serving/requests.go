@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
@@ -104,7 +106,20 @@ func (s *requestStream) take(f *lockstepv1.NodeFrame) *request {
 	}
 	q := s.pending[i]
 	s.pending = slices.Delete(s.pending, i, i+1)
+	if denies(f) {
+		s.keepEarliestArrivals(q)
+	}
 	return q
+}
+
+// keepEarliestArrivals attributes a denial to the newest pending copy of a request. Responses to
+// identical frames are indistinguishable, and a node may deny a duplicate while serving the original.
+func (s *requestStream) keepEarliestArrivals(denied *request) {
+	for _, q := range s.pending {
+		if q.frame.GetId() == denied.frame.GetId() && proto.Equal(q.frame, denied.frame) {
+			q.arrival, denied.arrival = denied.arrival, q.arrival
+		}
+	}
 }
 
 // checkForgotten checks that no request remains pending for too long while the leader serves later
