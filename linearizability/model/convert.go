@@ -52,10 +52,31 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 			return r
 		}
 	}
+	if other := s.queueConflict(w); other != nil {
+		r := s.reject(history.ReasonUpgradeConflict)
+		r.Grant = other.info()
+		return r
+	}
 	if r := s.limit(w, true); r.Reason != 0 {
 		return r
 	}
 	return s.enqueue(w)
+}
+
+// queueConflict returns the first grant whose conversion is waiting for w's grant and would also block
+// w in the queue. It only applies to namespaces without deadlock detection.
+func (s *Service) queueConflict(w *waiter) *grant {
+	l, m := w.converts.lock, w.requested[0].Mode
+	if detects(s.rulesOf(l.path).scheme) || l.hasAlready(w, m) {
+		return nil
+	}
+	for _, o := range l.queue {
+		if o.converts != nil && o.converts.lock == l && !history.Compatible(o.at(l.path), w.converts.mode) &&
+			goesFirst(m, o.at(l.path)) && !s.keptOut(w, o, l.path) {
+			return o.converts
+		}
+	}
+	return nil
 }
 
 // swap changes g's mode to m and assigns it a new token. w is the queued conversion request, or nil if
