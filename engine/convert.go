@@ -72,7 +72,7 @@ func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
 	if c.Wait == NoWait {
 		return e.held(w)
 	}
-	if other := cmp.Or(e.upgradeConflict(l, g, w), e.queueConflict(l, s, w)); other != nil {
+	if other := cmp.Or(e.upgradeConflict(l, g, w), e.queueConflict(l, w)); other != nil {
 		testprobe.Reached(testprobe.EngineRejectedASecondUpgrade)
 		rejection, holder := e.reject(ReasonUpgradeConflict), l.holder(other)
 		rejection.Holder = &holder
@@ -116,14 +116,14 @@ func (e *Engine) upgradeConflict(l *lock, g *grant, w *waiter) (first *grant) {
 	return first
 }
 
-// queueConflict returns the first holder whose pending conversion is waiting for w's grant and would
-// also block w in the queue. It returns nil if there is none, or if deadlock detection handles the cycle.
-func (e *Engine) queueConflict(l *lock, s *session, w *waiter) (first *grant) {
-	if _, own := e.splitModes(l, s, w.owner); hasAlready(own, w.mode()) || e.rulesOf(l.path).Scheme.detects() {
+// queueConflict returns the first holder whose pending conversion is waiting for w's grant. Queuing w
+// behind it could close a cycle. It returns nil if there is none, or if deadlock detection is enabled.
+func (e *Engine) queueConflict(l *lock, w *waiter) (first *grant) {
+	if e.rulesOf(l.path).Scheme.detects() {
 		return nil
 	}
 	id := WaiterID(0)
-	for to := range (e.blockersOf(l, s, w, w.mode()) & mode.Incompatible(w.from)).All() {
+	for to := range mode.Incompatible(w.from).All() {
 		for from := range mode.All.All() {
 			for v := range l.conversions(from, to) {
 				if first != nil && v.id > id {

@@ -63,16 +63,15 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 	return s.enqueue(w)
 }
 
-// queueConflict returns the first grant whose conversion is waiting for w's grant and would also block
-// w in the queue. It only applies to namespaces without deadlock detection.
+// queueConflict returns the first grant whose conversion is waiting for w's grant. It only applies to
+// namespaces without deadlock detection.
 func (s *Service) queueConflict(w *waiter) *grant {
-	l, m := w.converts.lock, w.requested[0].Mode
-	if detects(s.rulesOf(l.path).scheme) || l.hasAlready(w, m) {
+	l := w.converts.lock
+	if detects(s.rulesOf(l.path).scheme) {
 		return nil
 	}
 	for _, o := range l.queue {
-		if o.converts != nil && o.converts.lock == l && !history.Compatible(o.at(l.path), w.converts.mode) &&
-			goesFirst(m, o.at(l.path)) && !s.keptOut(w, o, l.path) {
+		if o.converts != nil && o.converts.lock == l && !history.Compatible(o.at(l.path), w.converts.mode) {
 			return o.converts
 		}
 	}
