@@ -180,6 +180,9 @@ func (w *worker) throughHandle(ctx context.Context, v lockRequest) bool {
 
 // acquireOnce acquires through a handle and starts tracking the grant. It returns nil on failure.
 func (w *worker) acquireOnce(ctx context.Context, v lockRequest, handle *client.Lock) *heldLock {
+	if ctx.Err() != nil {
+		return nil // the process was stopped between reentrant acquires
+	}
 	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
 	call := v.call(w.name, uint64(handle.Owner()))
@@ -262,7 +265,7 @@ func (w *worker) runMidHoldActions(ctx context.Context, v lockRequest, h *heldLo
 	if v.Writes != plan.WritesNothing {
 		w.writeAsHolder(ctx, v, h)
 	}
-	if v.Become != plan.NoMode {
+	if v.Become != plan.NoMode && ctx.Err() == nil {
 		w.convert(ctx, v, h, client.Mode(v.Become))
 		w.act(ctx, h, true)
 	}

@@ -30,7 +30,11 @@ func (s *slot) sessionFor(ctx context.Context, worker, path string) *client.Sess
 		}
 		s.free()
 	}
-	return s.session(ctx, worker)
+	session := s.session(ctx, worker)
+	if ctx.Err() != nil {
+		return nil // the process is stopping, so a request would time out before its recorded wait limit
+	}
+	return session
 }
 
 // throughClient acquires with client.Client.Acquire.

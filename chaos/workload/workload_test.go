@@ -235,3 +235,27 @@ func (w *world) crashes() []string {
 	}
 	return names
 }
+
+// A stopped process must not start an acquire or a conversion. The call would fail immediately,
+// although the history records its full wait limit.
+func TestNoWaitStartsAfterStop(t *testing.T) {
+	inWorld(t, `
+		plan 2
+		step c1/w1 acquire path=/a keep=20s become=shared
+		step c1/w2 burst path=/b size=50 mode=shared keep=20s wait=10s one-handle=yes
+	`, func(w *world) {
+		c1 := w.start("c1")
+		w.pass(2 * time.Second)
+		for _, n := range w.cluster.Names() {
+			w.cluster.Net().Partition(c1.host, n) // keeps the sessions alive while the client is closing
+		}
+		before := len(of[history.Call](w))
+		w.halt("c1")
+		started := map[history.Operation]int{}
+		for _, c := range of[history.Call](w)[before:] {
+			started[c.Operation]++
+		}
+		assert.Zero(t, started[history.OpAcquire], "acquires")
+		assert.Zero(t, started[history.OpConvert], "conversions")
+	})
+}
