@@ -139,6 +139,16 @@ func (c *randomOwners) twin(v *View) *randomOwners {
 	return &randomOwners{t: c.t, e: e, next: next}
 }
 
+// applyUndetected applies cmd and leaves any resulting deadlock in place. It disables detection after
+// cmd, but before the deferred search, because Timeout rejects conversions that could deadlock.
+func (c *randomOwners) applyUndetected(cmd Command) {
+	c.apply(&SetRules{Request: c.request(1), Path: everything, Scheme: Detect})
+	c.e.limits.DeferSearches = true
+	*cmd.header() = c.request(cmd.header().Session)
+	disable := &SetRules{Request: c.request(1), Path: everything, Scheme: Timeout}
+	c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{cmd, disable}}})
+}
+
 // No deadlock may remain after a request, every victim must really have been deadlocked, and each
 // deadlock must have exactly one victim.
 func TestProp_DeadlockDetectionIsExact(t *testing.T) {
@@ -175,10 +185,7 @@ func TestProp_DeadlockDetectionIsExact(t *testing.T) {
 			broken++
 			require.Len(t, victims, 1, "seed %d: needless after %+v", seed, cmd)
 			blind := c.twin(before)
-			blind.apply(&SetRules{Request: blind.request(1), Path: everything, Scheme: Timeout})
-			again := *cmd.header()
-			*cmd.header() = blind.request(again.Session)
-			blind.apply(cmd)
+			blind.applyUndetected(cmd)
 			if scheme == Detect { // the other schemes change more than the waiters
 				requireCircle(t, blind.e, c.e.deadlocks[len(c.e.deadlocks)-1])
 			}
