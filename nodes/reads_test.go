@@ -2,7 +2,9 @@ package nodes_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -60,6 +62,34 @@ func TestStaleReadsEnforceMaxStaleness(t *testing.T) {
 		c.Await("a fresh response with both locks", func() bool {
 			return len(reader.Must(listLocks(within(time.Second), "/", "", 0)).GetLockList().GetLocks()) == 2
 		})
+	})
+}
+
+// A stopped follower will never apply the leader's read index, so it must not keep waiting for it.
+func TestShutdownInterruptsReadIndexWait(t *testing.T) {
+	const latency = time.Millisecond
+	inCluster(t, nodestest.Config{Latency: latency}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newRawClient(t, c, "g", c.Leader())
+		name := c.Followers()[0]
+		follower := c.Node(name)
+		c.Await("the follower is ready", func() bool { return follower.Ready() == nil })
+		follower.Lag() // opens the stream to the leader
+
+		// Followers only learn about a commit from the next AppendEntries, which is usually later than ReadIndex.
+		var waiting atomic.Bool
+		for i := 0; !waiting.Load(); i++ {
+			require.Less(t, i, 100, "the follower never fell behind")
+			g.acquire(fmt.Sprintf("/a/%d", i))
+			waiting.Store(true)
+			go func() {
+				follower.Lag()
+				waiting.Store(false)
+			}()
+			sleep(c, 5*latency) // one round trip to the leader, and one for its quorum check
+		}
+		c.Crash(name)
+		synctest.Wait()
+		assert.False(t, waiting.Load())
 	})
 }
 

@@ -207,7 +207,12 @@ func (s *Server) proveOnce() (problem string) {
 			told <- ""
 		})
 	})
-	return <-told
+	select {
+	case problem = <-told:
+		return problem
+	case <-s.stopped:
+		return "the node is shutting down"
+	}
 }
 
 // readIndex asks the leader for its read index. The leader may be this node.

@@ -90,6 +90,8 @@ type Deps struct {
 	Operators Operators
 	Clocks    clocks.Clocks
 	Logger    *slog.Logger
+	// Stopped is closed when the node shuts down.
+	Stopped <-chan struct{}
 	// AddCounts controls whether the status includes client and request counts, lag and capacity.
 	AddCounts bool
 	// RelayBase is the starting value for the connection IDs used when relaying requests. It should be
@@ -130,6 +132,7 @@ type Server struct {
 	raft    Raft
 	cluster Cluster
 	asker   PeerCaller
+	stopped <-chan struct{}
 	// operators determines who is an operator. acl is the last applied ACL, or nil if none was ever set.
 	operators Operators
 	acl       atomic.Pointer[knownACL]
@@ -201,7 +204,7 @@ func New(deps Deps) *Server {
 		id: deps.Identity, limits: deps.Limits, replica: deps.Replica, tracker: deps.Tracker,
 		ignored: deps.AlertsIgnore,
 		peers:   deps.Peers, members: deps.Members, operators: deps.Operators,
-		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit,
+		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit, stopped: deps.Stopped,
 		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.AddCounts,
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain, tracer: deps.Tracer,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
