@@ -56,7 +56,8 @@ const (
 	// DeadlocksWoundWait lets older owners preempt younger ones. Younger holders are asked to release
 	// the lock (see WithYield), and younger waiters ahead in the queue are rejected.
 	DeadlocksWoundWait Deadlocks = 4
-	// DeadlocksOrdered requires each owner to acquire locks in path order.
+	// DeadlocksOrdered requires each owner to acquire locks in path order. Deadlocks caused by upgrades
+	// are handled as in DeadlocksDetect.
 	DeadlocksOrdered Deadlocks = 5
 )
 

@@ -33,7 +33,8 @@ const (
 	// WoundWait preempts younger owners that block an older one by revoking their grants. As with
 	// WaitDie, deadlock detection also runs.
 	WoundWait Scheme = 4
-	// Ordered requires each owner to acquire locks in path order.
+	// Ordered requires each owner to acquire locks in path order. Upgrades can still form a cycle, so
+	// deadlock detection also runs.
 	Ordered Scheme = 5
 )
 
@@ -41,7 +42,7 @@ const (
 func (s Scheme) Valid() bool { return s >= Timeout && s <= Ordered }
 
 // detects reports whether the engine searches for deadlocks under this scheme.
-func (s Scheme) detects() bool { return s == Detect || s == WaitDie || s == WoundWait }
+func (s Scheme) detects() bool { return s != Timeout }
 
 // Rules configures queuing, hierarchy and deadlock handling for a namespace.
 type Rules struct {

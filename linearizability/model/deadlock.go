@@ -66,9 +66,9 @@ func (s *Service) victim(w *waiter) (victim *waiter, broken history.Deadlock) {
 }
 
 // detects reports whether a scheme uses deadlock detection. Wait-die and wound-wait need it too,
-// because an older owner can move ahead of an existing waiter.
+// because an older owner can move ahead of an existing waiter. Lock ordering needs it for upgrades.
 func detects(s history.Scheme) bool {
-	return s == history.Detect || s == history.WaitDie || s == history.WoundWait
+	return s != history.Timeout
 }
 
 func (s *Service) waitsStill(w *waiter) bool { return slices.Contains(w.session.waits, w) }
