@@ -68,7 +68,7 @@ const (
 	// eventually becomes the oldest and acquires the lock.
 	ReasonDeadlock Reason = "waiting would deadlock"
 	// ReasonUpgradeConflict means that another holder is already waiting to convert the lock, and the
-	// two conversions would deadlock. Release the lock and acquire it again.
+	// two conversions could deadlock. Release the lock and acquire it again.
 	ReasonUpgradeConflict Reason = "upgrade conflict"
 	// ReasonRevoked means that the lock was revoked by an operator or on behalf of an owner with
 	// precedence. Acquire and Convert report it while the owner's grant is being revoked. It is also

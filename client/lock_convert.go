@@ -28,7 +28,7 @@ type conversion struct {
 // Errors:
 //   - [ErrTimeout]: ctx was done or the wait limit was reached. The grant was not converted.
 //   - [ErrOutcomeUnknown]: the server has not yet confirmed the cancellation.
-//   - [ErrHeld]: the wait limit is 0, or two conversions would deadlock ([ReasonUpgradeConflict]).
+//   - [ErrHeld]: the wait limit is 0, or two conversions could deadlock ([ReasonUpgradeConflict]).
 //   - [ErrLost]: this grant or an enclosing grant was lost during the call, or this grant had already
 //     ended ([ReasonNotHeld]).
 //   - [ErrInvalid] with [ReasonAlreadyWaiting]: the grant is already being converted.

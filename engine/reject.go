@@ -115,7 +115,7 @@ func detail(reason Reason, c Cause) string {
 	case ReasonStaleTerm:
 		return "the command was proposed in an earlier term"
 	case ReasonUpgradeConflict:
-		return "another holder is already waiting to upgrade, so this upgrade would deadlock: release the lock and acquire it again"
+		return "another holder is already waiting to upgrade, so this upgrade could deadlock: release the lock and acquire it again"
 	case ReasonVersion:
 		return "the value has changed since it was read: read it again"
 	case ReasonNotExclusive:

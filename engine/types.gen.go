@@ -708,7 +708,7 @@ const (
 	ReasonInvalid Reason = 14
 	// ReasonStaleTerm: An internal command was proposed in an earlier Raft term.
 	ReasonStaleTerm Reason = 16
-	// ReasonUpgradeConflict: Another holder is already waiting to upgrade, and the two upgrades would deadlock.
+	// ReasonUpgradeConflict: Another holder is already waiting to upgrade, and the two upgrades could deadlock.
 	ReasonUpgradeConflict Reason = 17
 	// ReasonDeadlock: The request would be part of a deadlock.
 	ReasonDeadlock Reason = 24

@@ -588,7 +588,7 @@ const (
 	Reason_REASON_INVALID Reason = 14
 	// An internal command was proposed in an earlier Raft term.
 	Reason_REASON_STALE_TERM Reason = 16
-	// Another holder is already waiting to upgrade, and the two upgrades would deadlock.
+	// Another holder is already waiting to upgrade, and the two upgrades could deadlock.
 	Reason_REASON_UPGRADE_CONFLICT Reason = 17
 	// The request would be part of a deadlock.
 	Reason_REASON_DEADLOCK Reason = 24
