@@ -49,7 +49,7 @@ func (r *Raft) Propose(data []byte, note ...byte) *Proposal {
 }
 
 // endWith makes future return when ended is closed. If Raft shuts down just as an entry commits, it never
-// resolves the future. Futures have a shutdown channel for this case, but Raft does not set it in ApplyLog.
+// resolves the future. Futures have a shutdown channel for this case, but Raft only sets it on internal ones.
 func endWith(future raft.Future, ended chan struct{}) {
 	if f := reflect.ValueOf(future); f.Kind() == reflect.Pointer {
 		f.Elem().FieldByName("deferError").FieldByName("ShutdownCh").Set(reflect.ValueOf(ended)) // looking up the promoted field allocates

@@ -259,7 +259,11 @@ func (r *Raft) Shutdown(ctx context.Context) error {
 // ask calls begin and waits until the future resolves or ctx is canceled.
 func (r *Raft) ask(ctx context.Context, begin func() raft.Future) error {
 	ended := make(chan error, 1)
-	go func() { ended <- begin().Error() }()
+	go func() {
+		future := begin()
+		endWith(future, r.pending.ended)
+		ended <- future.Error()
+	}()
 	select {
 	case err := <-ended:
 		return askError(err)

@@ -210,6 +210,17 @@ func TestShutdownFailsDroppedRequests(t *testing.T) {
 	})
 }
 
+// Raft never resolves a transfer that is queued after shutdown. synctest fails if a goroutine keeps waiting for it.
+func TestTransferAfterShutdownDoesNotLeak(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, c *cluster) {
+		n := c.leader()
+		require.NoError(t, n.raft.Shutdown(t.Context()))
+		for range 20 {
+			require.Error(t, n.raft.Transfer(t.Context(), ""))
+		}
+	})
+}
+
 func TestU10_ProposalReturnsTerm(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		leader := c.leader()
