@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -116,15 +117,21 @@ func (qs *keyQueues) drop(path string, queue *keyQueue) {
 }
 
 // await blocks until an attempt leaves its queue, and reports whether it was proposed.
-func (qs *keyQueues) await(c *keyChange, queue *keyQueue) (proposed bool) {
-	defer qs.clock.AfterFunc(maxQueueWait, func() {
-		qs.mu.Lock()
-		defer qs.mu.Unlock()
-		if i := slices.Index(queue.attempts, c); i >= 0 {
-			queue.attempts = slices.Delete(queue.attempts, i, i+1)
-			c.dequeued <- false
-		}
-	}).Stop()
+func (qs *keyQueues) await(ctx context.Context, c *keyChange, queue *keyQueue) (proposed bool) {
+	timer := qs.clock.NewTimer(maxQueueWait)
+	defer timer.Stop()
+	select {
+	case proposed = <-c.dequeued:
+		return proposed
+	case <-timer.Chan():
+	case <-ctx.Done():
+	}
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if i := slices.Index(queue.attempts, c); i >= 0 {
+		queue.attempts = slices.Delete(queue.attempts, i, i+1)
+		c.dequeued <- false
+	}
 	return <-c.dequeued
 }
 

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,12 +13,14 @@ import (
 
 func TestKeyQueueLastsWhileItsKeyChanges(t *testing.T) {
 	for name, c := range map[string]struct {
-		decided bool
-		wait    time.Duration
-		queues  int
+		decided  bool
+		canceled bool
+		wait     time.Duration
+		queues   int
 	}{
 		"the change stays in flight": {wait: maxQueueWait, queues: 1},
 		"no further change follows":  {decided: true, wait: queueIdleTimeout},
+		"the request is canceled":    {canceled: true, queues: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -29,7 +32,12 @@ func TestKeyQueueLastsWhileItsKeyChanges(t *testing.T) {
 				if c.decided {
 					qs.end(winner, &engine.Keys{Changed: true, Keys: make([]engine.KeyState, 1)})
 				}
-				assert.False(t, qs.await(poller, queue))
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				if c.canceled {
+					cancel()
+				}
+				assert.False(t, qs.await(ctx, poller, queue))
 				assert.Equal(t, c.wait, mono.Since(began))
 				synctest.Wait()
 				assert.Len(t, qs.byPath, c.queues)

@@ -70,7 +70,7 @@ func (c *keyChange) waitInQueue() (proposed bool) {
 			c.server.replica.WhenReached(readIndex, func() { c.checked.Store(true) })
 		}
 	})
-	return c.server.keyQueues.await(c, l)
+	return c.server.keyQueues.await(c.ctx, c, l)
 }
 
 // afterQuorumCheck waits for a quorum check and evaluates the change again. It proposes the change if
