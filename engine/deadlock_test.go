@@ -154,7 +154,7 @@ func (c *randomOwners) applyUndetected(cmd Command) {
 func TestProp_DeadlockDetectionIsExact(t *testing.T) {
 	searchesLong(t)
 	broken := 0
-	for seed := range uint64(160) {
+	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		scheme := Detect
 		switch seed % 4 { // the other schemes deadlock only if the policy reorders requests
@@ -162,6 +162,9 @@ func TestProp_DeadlockDetectionIsExact(t *testing.T) {
 			scheme = WaitDie
 		case 1:
 			scheme = WoundWait
+		}
+		if seed >= 160 {
+			scheme = Ordered
 		}
 		c := newRandomOwners(t, rng, scheme)
 		for range 60 {

@@ -20,6 +20,8 @@ type graph struct {
 	pools []pool
 	// groups maps each group to its node index.
 	groups map[groupKey]int32
+	// lastPlain caches the results of plainBefore.
+	lastPlain map[groupKey]*waiter
 	// stuck is set if some request can never be granted, or if the graph is too incomplete to rule that out.
 	stuck bool
 	// found is a scratch buffer used by graph.unfinished.
@@ -373,7 +375,7 @@ func (g *graph) plainAhead(i int32, l *lock, m, as Mode) {
 		}
 	}
 	if as == mode.Permit {
-		for k, v := range l.line.ranks.permits.All() {
+		for k, v := range l.line.ranks.permitsThrough(w.key) {
 			if more == 0 || covered && k.permits <= w.wanted(l.path).Permits || !g.spendStep() {
 				break
 			}
@@ -386,9 +388,36 @@ func (g *graph) plainAhead(i int32, l *lock, m, as Mode) {
 		return
 	}
 	more = 2
-	for k, v, found := l.line.waiters.Before(as, w.key); found && more > 0 && g.spendStep(); k, v, found = l.line.waiters.Before(as, k) {
-		if v.plainAt(l.path) {
-			add(v)
+	for v := w; more > 0; {
+		v = g.plainBefore(l, as, v.key)
+		if v == nil {
+			return
 		}
+		add(v)
 	}
+}
+
+// plainBefore returns the last plain waiter in mode m that is queued ahead of key, or nil if there is
+// none. It caches the result for every special waiter that it skips, which keeps the search linear.
+func (g *graph) plainBefore(l *lock, m Mode, key queue.Key) (plain *waiter) {
+	var skipped []groupKey
+	for k, v, found := l.line.waiters.Before(m, key); found && g.spendStep(); k, v, found = l.line.waiters.Before(m, k) {
+		if v.plainAt(l.path) {
+			plain = v
+			break
+		}
+		at := groupKey{ranks: l.line.ranks, mode: m, last: v.id}
+		if cached, known := g.lastPlain[at]; known {
+			plain = cached
+			break
+		}
+		skipped = append(skipped, at)
+	}
+	for _, at := range skipped {
+		if g.lastPlain == nil {
+			g.lastPlain = make(map[groupKey]*waiter)
+		}
+		g.lastPlain[at] = plain
+	}
+	return plain
 }

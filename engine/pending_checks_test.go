@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"lockstep/engine/mode"
 )
 
 // multiUserDriver extends testDriver with multiple principals.
@@ -147,5 +149,46 @@ func TestCannotFailOtherPrincipalsWaits(t *testing.T) {
 			d.do(&Tick{Term: 1})
 		}
 		assert.Equal(t, waiters, d.e.Counts().Waiters, "after command %d", i)
+	}
+}
+
+// A long queue of owners that hold other locks must not be mistaken for a deadlock.
+func TestLongQueueIsNotADeadlock(t *testing.T) {
+	for name, c := range map[string]struct {
+		scheme  Scheme
+		readers int
+		permits uint32
+	}{
+		"lock":                      {scheme: Detect, readers: 1000},
+		"semaphore":                 {scheme: Detect, readers: 1000, permits: 1},
+		"ordered, exceeding budget": {scheme: Ordered, readers: 3000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			writer, other := c.readers, c.readers+1
+			d := newTestDriver(t, c.readers+2, SetRules{Scheme: c.scheme})
+			join := func(session int, owner OwnerID) {
+				a := &Acquire{Request: d.header(session), Owner: owner, Path: "/t/c", Mode: Exclusive, Wait: WaitForever}
+				if c.permits > 0 {
+					a.Mode, a.Permits, a.Of = mode.Permit, c.permits, c.permits
+				}
+				d.do(a)
+			}
+			join(other, 1)
+			for i := range c.readers {
+				d.do(&Acquire{Request: d.header(i), Owner: 1, Path: "/t/b", Mode: Shared})
+				join(i, 1)
+			}
+			const latecomers = 100
+			for i := range latecomers {
+				join(i, 2)
+			}
+			d.acquire(writer, 1, "/t/a", NoWait)
+			d.acquire(other, 2, "/t/a", WaitForever)
+			d.acquire(writer, 1, "/t/b", WaitForever)
+			d.continueSearches()
+			d.continueSearches() // a check that used the whole budget is removed in the next round
+			require.Zero(t, d.e.pendingChecks.Len())
+			require.Equal(t, c.readers+latecomers+2, d.e.waiting.Len())
+		})
 	}
 }

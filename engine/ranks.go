@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"iter"
 
 	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
@@ -44,6 +45,26 @@ type permitsKey struct {
 
 func (k permitsKey) compare(l permitsKey) int {
 	return cmp.Or(cmp.Compare(l.permits, k.permits), k.key.Compare(l.key))
+}
+
+// permitsThrough yields the plain semaphore requests, largest first. For each request size, it stops
+// after the first request that is not queued ahead of key.
+func (r *ranks) permitsThrough(key queue.Key) iter.Seq2[permitsKey, *waiter] {
+	return func(yield func(permitsKey, *waiter) bool) {
+		for next := r.permits.All(); next != nil; {
+			requests := next
+			next = nil
+			for k, w := range requests {
+				if !yield(k, w) {
+					return
+				}
+				if k.key.Compare(key) >= 0 {
+					next = r.permits.From(permitsKey{k.permits, queue.Last})
+					break
+				}
+			}
+		}
+	}
 }
 
 // conversionKey orders conversions by current mode, requested mode and waiter ID.

@@ -61,7 +61,7 @@ var (
 	schemes  = []string{"as-it-is", "timeout", "detect", "wait-die", "wound-wait", "ordered"}
 )
 
-// Only detect, waitDie and woundWait make the server resolve deadlocks.
+// Plans only rely on detect, waitDie and woundWait to resolve deadlocks.
 const (
 	timeouts  Deadlocks = 1
 	detect    Deadlocks = 2
