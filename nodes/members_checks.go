@@ -157,8 +157,7 @@ func (n *Node) handOver(ctx context.Context, r *raftwire.Raft, to string) error 
 		return fmt.Errorf("%w: no other voter; start or repair one, or add a node", ErrUnresponsive)
 	}
 	err := r.Transfer(ctx, to)
-	if err != nil && !errors.Is(err, raftwire.ErrNotLeader) &&
-		!errors.Is(err, raftwire.ErrUnknownOutcome) && !errors.Is(err, raftwire.ErrStopped) {
+	if err != nil && !errors.Is(err, raftwire.ErrNotLeader) && !errors.Is(err, raftwire.ErrUnknownOutcome) {
 		return fmt.Errorf("%w: %s did not take over in time; try again, or choose another node", ErrTransferFailed, to)
 	}
 	if err != nil {

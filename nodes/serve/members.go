@@ -57,7 +57,7 @@ const hiddenDisk = "hidden"
 // membershipProblem translates the error of a failed membership change.
 func (s *Server) membershipProblem(err error) *lockstepv1.Problem {
 	switch {
-	case errors.Is(err, raftwire.ErrNotLeader), errors.Is(err, raftwire.ErrStopped):
+	case errors.Is(err, raftwire.ErrNotLeader):
 		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
 	case errors.Is(err, raftwire.ErrUnknownOutcome):
 		return s.noLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME, err.Error())

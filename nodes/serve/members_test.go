@@ -12,9 +12,10 @@ import (
 
 func TestFailedMembershipChangeReportsOutcome(t *testing.T) {
 	s := &Server{raft: &electingRaft{}, cluster: member{}}
+	stopped := errors.Join(raftwire.ErrUnknownOutcome, raftwire.ErrStopped)
 	for err, code := range map[error]lockstepv1.Code{
 		raftwire.ErrNotLeader:        lockstepv1.Code_CODE_NO_LEADER,
-		raftwire.ErrStopped:          lockstepv1.Code_CODE_NO_LEADER,
+		stopped:                      lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 		raftwire.ErrUnknownOutcome:   lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 		errors.New("no such member"): lockstepv1.Code_CODE_MEMBERSHIP,
 	} {

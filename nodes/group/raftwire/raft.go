@@ -268,7 +268,7 @@ func (r *Raft) ask(ctx context.Context, begin func() raft.Future) error {
 	case err := <-ended:
 		return askError(err)
 	case <-r.stopped:
-		return ErrStopped
+		return fmt.Errorf("%w: %w", ErrUnknownOutcome, ErrStopped)
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
 	}
@@ -283,7 +283,7 @@ func askError(err error) error {
 	case errors.Is(err, raft.ErrLeadershipLost):
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	case errors.Is(err, raft.ErrRaftShutdown):
-		return ErrStopped
+		return fmt.Errorf("%w: %w", ErrUnknownOutcome, ErrStopped)
 	case errors.Is(err, raft.ErrNothingNewToSnapshot):
 		return ErrNothingNew
 	case errors.Is(err, raft.ErrCantBootstrap):

@@ -216,7 +216,7 @@ func TestTransferAfterShutdownDoesNotLeak(t *testing.T) {
 		n := c.leader()
 		require.NoError(t, n.raft.Shutdown(t.Context()))
 		for range 20 {
-			require.Error(t, n.raft.Transfer(t.Context(), ""))
+			require.ErrorIs(t, n.raft.Transfer(t.Context(), ""), raftwire.ErrUnknownOutcome)
 		}
 	})
 }
