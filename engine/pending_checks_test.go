@@ -192,3 +192,19 @@ func TestLongQueueIsNotADeadlock(t *testing.T) {
 		})
 	}
 }
+
+// Upgrades do not follow the lock order, so they are rejected if a deadlock cannot be ruled out.
+func TestOrderedUpgradeTooLargeToSearch(t *testing.T) {
+	const readers = 3000
+	d := newTestDriver(t, readers+1, SetRules{Scheme: Ordered})
+	held := d.do(&Acquire{Request: d.header(readers), Owner: 1, Path: "/t/a", Mode: Shared}).(*Granted)
+	d.acquire(readers, 2, "/t/b", NoWait)
+	for i := range readers {
+		d.do(&Acquire{Request: d.header(i), Owner: 1, Path: "/t/a", Mode: Shared})
+		d.acquire(i, 1, "/t/b", WaitForever)
+	}
+	d.do(&Convert{Request: d.header(readers), Owner: 1, Path: "/t/a", Token: held.Grant.Token, Mode: Exclusive, Wait: WaitForever})
+	require.Equal(t, readers+1, d.e.waiting.Len())
+	d.continueSearches()
+	require.Equal(t, readers, d.e.waiting.Len())
+}
