@@ -111,7 +111,9 @@ func Generate(seed uint64, limits Limits) Plan {
 	d.makeRoomForRecipes()
 	d.targetedFaults(random.New(seed, random.GenerateFaults, 81))
 	d.mutexDelays(random.New(seed, random.GenerateSettings, 81))
-	if limits.allowExtras() && !isDirected { // only in some runs, because canary writes mask idle-cluster bugs
+	// Directed plans depend on their fault times. They also cover idle-cluster bugs, which canary writes would mask.
+	if limits.allowExtras() && !isDirected {
+		d.deposeOnRareEvents(random.New(seed, random.GenerateFaults, 2))
 		d.canary(random.New(seed, random.GenerateDirected, 1))
 	}
 	d.mildFaults(random.New(seed, random.GenerateFaults, 1))

@@ -73,6 +73,33 @@ func (d *generator) mildFaults(r *rand.Rand) {
 	s.Duration += length
 }
 
+// deposeOnRareEvents prepends a phase to half of the plans. The phase causes each rare event in turn, deposes the
+// leader when it fires, and lets the cluster recover. Among other faults, there is usually no leader to depose.
+func (d *generator) deposeOnRareEvents(r *rand.Rand) {
+	if len(d.plan.Faults) == 0 || d.limits.Duration > 0 || random.OneIn(r, 2) {
+		return
+	}
+	s, at := d.plan.Settings, firstFault
+	var phase []Fault
+	// The disk comes first, because a three-voter cluster cannot lose one after a membership change.
+	for _, event := range []fault.Event{fault.EventOtherDisk, fault.EventVoteGiven, fault.EventVoteTaken, fault.EventSilence} {
+		kinds := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k.On != event || !k.Possible(d.plan.Cluster()) })
+		if len(kinds) == 0 {
+			continue
+		}
+		f := d.fault(r, random.Pick(r, kinds...), at)
+		f.Delay = triggerDelay(r, s)
+		cause, _ := event.Cause()
+		phase = append(phase, f, Fault{At: f.At, For: f.For, What: fault.New(cause.Name)})
+		at += (f.For + s.MaxOutage()).Round(time.Millisecond)
+	}
+	d.postpone(at - firstFault)
+	for _, f := range phase {
+		f.ID = len(d.plan.Faults) + 1
+		d.plan.Faults = append(d.plan.Faults, f)
+	}
+}
+
 // addFault parses a fault description and adds the fault if it applies to the cluster.
 func (d *generator) addFault(at, length time.Duration, what string) {
 	text := fmt.Sprintf("plan 2\nseed 1\nfault %d at=%v for=%v %s\n", len(d.plan.Faults)+1, at, length, what)
@@ -138,10 +165,7 @@ func (d *generator) series(r *rand.Rand, kinds []fault.Kind, busy int) []Fault {
 
 // addTrigger randomizes a fault's trigger and returns additional faults that cause the triggering events.
 func (d *generator) addTrigger(r *rand.Rand, f *Fault) (causes []Fault) {
-	s := d.plan.Settings
-	// Inject the fault immediately, within a few round trips, or within a second.
-	trips := random.Between(r, 0, 4*(s.Latency+s.Jitter+s.SyncTime)).Round(time.Microsecond)
-	f.Delay = random.Pick(r, 0, trips, logTime(r, time.Millisecond, time.Second))
+	f.Delay = triggerDelay(r, d.plan.Settings)
 	at := f.At
 	bring := func(e fault.Event) bool {
 		cause, needed := e.Cause()
@@ -162,6 +186,12 @@ func (d *generator) addTrigger(r *rand.Rand, f *Fault) (causes []Fault) {
 	}
 	bring(f.On)
 	return causes
+}
+
+// triggerDelay returns the time from an event to its fault: zero, a few round trips, or up to a second.
+func triggerDelay(r *rand.Rand, s Settings) time.Duration {
+	trips := random.Between(r, 0, 4*(s.Latency+s.Jitter+s.SyncTime)).Round(time.Microsecond)
+	return random.Pick(r, 0, trips, logTime(r, time.Millisecond, time.Second))
 }
 
 // interrupt generates a fault that interrupts a short operation, such as storing a vote. If necessary,

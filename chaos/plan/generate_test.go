@@ -309,6 +309,25 @@ func TestEventsAreProvoked(t *testing.T) {
 	assert.NotZero(t, delayed)
 }
 
+// A depose fault needs a leader, so some plans must run it before any unrelated fault can break quorum.
+func TestRareEventsFireInHealthyCluster(t *testing.T) {
+	isolated := map[fault.Event]int{}
+	for seed := range uint64(100) {
+		faults := Generate(seed, Limits{}).Faults
+		for _, f := range faults {
+			cause, _ := f.On.Cause()
+			if !slices.ContainsFunc(faults, func(other Fault) bool {
+				return other.ID != f.ID && other.Kind() != cause.Name && other.At < f.At+f.For && f.At < other.At+other.For
+			}) {
+				isolated[f.On]++
+			}
+		}
+	}
+	for _, event := range []fault.Event{fault.EventOtherDisk, fault.EventVoteGiven, fault.EventVoteTaken, fault.EventSilence} {
+		assert.GreaterOrEqual(t, isolated[event], 10, event)
+	}
+}
+
 // At 70ms per entry, this seed's five clients need 1.3s to set rules. Its faults used to break quorum at 1.5s.
 func TestFaultsWaitForSlowClients(t *testing.T) {
 	p := Generate(943854942777, Limits{})
