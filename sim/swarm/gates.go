@@ -10,8 +10,8 @@ import (
 	"lockstep/sim/monitors"
 )
 
-// Coverage is only enforced above these run counts, so that small swarms are not flaky. Each fault kind fires in
-// at least 10% of eligible runs, so the chance of missing one in 200 runs is about one in a billion.
+// Coverage is only enforced above these run counts, so that small swarms are not flaky. For a fault kind that
+// fires in 5% of eligible runs, the chance of never firing in 200 runs is about 1 in 30,000.
 const (
 	enoughForAll   = 10
 	enoughForKinds = 200

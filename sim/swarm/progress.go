@@ -14,6 +14,9 @@ const findingsShown = 3
 // progressInterval is how often progress is printed when Config.Brief is set.
 const progressInterval = time.Minute
 
+// gapInterval is the number of extra runs between two reports of the remaining coverage gaps.
+const gapInterval = 50
+
 // printProgress prints the result of a run. The caller holds mu.
 func (s *swarm) printProgress(run Run) {
 	if s.cfg.Brief && run.Verdict == checker.OK {

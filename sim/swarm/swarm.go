@@ -95,6 +95,11 @@ func (s *swarm) done(i int) bool {
 		return false
 	}
 	s.report.finish(s.cfg, false /* interrupted */)
+	if (i-s.cfg.MinRuns)%gapInterval == 0 {
+		for _, gap := range s.report.Lacks {
+			fmt.Fprintf(s.deps.Out, "running extra seeds because %s\n", gap)
+		}
+	}
 	return len(s.report.Lacks) == 0
 }
 

@@ -311,7 +311,7 @@ func TestGates(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.cfg.Seeds = SeedsFrom(1, c.seeds)
-			r, _ := runSwarm(t, c.cfg, newWorld(c.comes))
+			r, out := runSwarm(t, c.cfg, newWorld(c.comes))
 			worst, _ := r.Worst()
 			if c.want == "" {
 				assert.Empty(t, r.Lacks)
@@ -322,6 +322,7 @@ func TestGates(t *testing.T) {
 			}
 			assert.Contains(t, strings.Join(r.Lacks, "\n"), c.want)
 			assert.Equal(t, checker.Vacuous, worst.Verdict)
+			assert.Equal(t, c.cfg.MinRuns > 0, strings.Contains(out, "running extra seeds because 1 marks were not reached"))
 		})
 	}
 }
