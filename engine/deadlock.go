@@ -40,8 +40,7 @@ const (
 	// to searchFull if that is not enough.
 	searchInline search = 1
 	// searchFull uses the entire budget. If the search is still incomplete, it rejects the request,
-	// which breaks any cycle that the request might be part of. Under Ordered, only upgrades are
-	// rejected this way, because other requests follow the lock order.
+	// which breaks any cycle that the request might be part of.
 	searchFull search = 2
 	// searchAfterRules rechecks existing waiters after a rule change, with half the budget of
 	// searchInline. If the search is inconclusive, the request keeps waiting.
@@ -95,7 +94,7 @@ func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) 
 		broken.Links, broken.Length = g.describe(way, victim)
 		broken.Labels = e.labelsOf(broken.Links)
 		testprobe.Reached(testprobe.EngineBrokeADeadlock)
-	case whole || how == searchAfterRules || w.convert == 0 && e.rulesOf(w.path()).Scheme == Ordered:
+	case whole || how == searchAfterRules:
 		return nil, true
 	}
 	e.loseWait(g.nodes[victim].waiter, EndDeadlock)

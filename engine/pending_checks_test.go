@@ -159,9 +159,9 @@ func TestLongQueueIsNotADeadlock(t *testing.T) {
 		readers int
 		permits uint32
 	}{
-		"lock":                      {scheme: Detect, readers: 1000},
-		"semaphore":                 {scheme: Detect, readers: 1000, permits: 1},
-		"ordered, exceeding budget": {scheme: Ordered, readers: 3000},
+		"lock":      {scheme: Detect, readers: 1000},
+		"semaphore": {scheme: Detect, readers: 1000, permits: 1},
+		"ordered":   {scheme: Ordered, readers: 1000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			writer, other := c.readers, c.readers+1
@@ -207,4 +207,27 @@ func TestOrderedUpgradeTooLargeToSearch(t *testing.T) {
 	require.Equal(t, readers+1, d.e.waiting.Len())
 	d.continueSearches()
 	require.Equal(t, readers, d.e.waiting.Len())
+}
+
+// A request that follows the lock order can still close a cycle through an earlier upgrade.
+func TestOrderedCycleTooLargeToSearch(t *testing.T) {
+	const readers = 6000
+	upgrader, other := readers, readers+1
+	d := newTestDriver(t, readers+2, SetRules{Scheme: Ordered})
+	share := func(session int, path string) *Granted {
+		return d.do(&Acquire{Request: d.header(session), Owner: 1, Path: path, Mode: Shared}).(*Granted)
+	}
+	held := share(upgrader, "/t/a")
+	share(other, "/t/a")
+	d.acquire(other, 2, "/t/c", NoWait)
+	for i := range readers {
+		share(i, "/t/b")
+		d.acquire(i, 1, "/t/c", WaitForever)
+	}
+	share(upgrader, "/t/b")
+	d.do(&Convert{Request: d.header(upgrader), Owner: 1, Path: "/t/a", Token: held.Grant.Token, Mode: Exclusive, Wait: WaitForever})
+	d.acquire(other, 1, "/t/b", WaitForever)
+	require.Equal(t, readers+2, d.e.waiting.Len())
+	d.continueSearches()
+	require.Equal(t, readers+1, d.e.waiting.Len())
 }
