@@ -177,6 +177,19 @@ func TestRemovalLeavesAQuorum(t *testing.T) {
 	})
 }
 
+// NO_LEADER and NO_QUORUM would tell the operator that the change had no effect.
+func TestUnconfirmedChangeHasUnknownOutcome(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader, followers := c.Leader(), c.Followers()
+		network, _ := c.Client("operator")
+		caller := nodestest.NewCaller(t, c.Connect(network, leader))
+		require.NoError(t, c.Node(leader).Remove(t.Context(), followers[0]))
+		c.Crash(followers[1])
+		problem := caller.Must(changeMember(lockstepv1.ChangeMember_CHANGE_REMOVE, followers[0], "")).GetProblem()
+		assert.Equal(t, lockstepv1.Code_CODE_UNKNOWN_OUTCOME, problem.GetCode(), problem.GetDetail())
+	})
+}
+
 func TestReplicaIsPromotedAndDemoted(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		leader := c.Node(c.Leader())

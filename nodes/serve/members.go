@@ -31,7 +31,8 @@ func changeMember(q *request) {
 		q.server.logger.Info("applied membership change",
 			"change", change.GetChange(), "peer", change.GetNode(), "principal", q.Principal())
 		if err := q.confirmed(); err != nil {
-			q.Failed(err)
+			q.fail(q.server.noLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+				"could not confirm the membership change, so it may have taken effect; run `lockstep members` to check"))
 			return
 		}
 		listMembers(q)
