@@ -31,7 +31,7 @@ type Limits struct {
 	// per second. Zero uses the scene's default.
 	MaxClients, MaxRate int
 	// NoDirected disables the handwritten plans in the directed directory, the canary client, and the
-	// final phase of mild faults.
+	// extra fault phases at the start and end of a run.
 	NoDirected bool
 	// AllAPIs makes every SceneMixed plan use leases, Redis keys, HTTP sessions and shared lock handles.
 	AllAPIs bool
@@ -72,7 +72,7 @@ func ParseScene(text string) (Scene, error) {
 }
 
 // Generate returns a random plan that is fully determined by seed and limits. Each part of the plan uses a
-// separate random stream, so adding a fault kind does not change a seed's settings, workload or other faults.
+// separate random stream, so adding a fault kind does not change a seed's cluster or workload.
 //
 // Each seed enables only a small subset of features (swarm testing), so that those features are
 // exercised heavily.
