@@ -193,7 +193,7 @@ func TestLongQueueIsNotADeadlock(t *testing.T) {
 	}
 }
 
-// Upgrades do not follow the lock order, so they are rejected if a deadlock cannot be ruled out.
+// An upgrade is rejected if the search cannot rule out a deadlock.
 func TestOrderedUpgradeTooLargeToSearch(t *testing.T) {
 	const readers = 3000
 	d := newTestDriver(t, readers+1, SetRules{Scheme: Ordered})
