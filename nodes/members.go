@@ -14,7 +14,7 @@ import (
 )
 
 // This file implements the membership changes requested by operators. Each request writes at most one log entry,
-// so it is atomic and safe to retry. The leader performs any remaining steps in reconcileMembers.
+// so it is atomic. The leader performs any remaining steps in reconcileMembers.
 
 // Add adds a node to the cluster. It becomes a voter once it is running and has caught up.
 func (n *Node) Add(ctx context.Context, node, address string) error {

@@ -16,8 +16,9 @@
 //
 // # Membership changes
 //
-// Methods that change cluster membership return the updated member list and are safe to retry. They
-// can fail with:
+// Methods that change cluster membership return the updated member list. They identify the node by
+// name and are retried automatically, so wait for one change to return before starting another on the
+// same node. They can fail with:
 //
 //   - [client.ErrInvalid] with [client.ReasonMembership]: the cluster rejected the change.
 //   - [client.ErrUnavailable]: no leader responded. If the error also matches

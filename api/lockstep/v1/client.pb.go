@@ -9807,7 +9807,8 @@ func (*ListMembers) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
-// ChangeMember changes the cluster membership. It is safe to retry. The response is MemberList.
+// ChangeMember changes the cluster membership. The response is MemberList.
+// Retries are not deduplicated: each one applies to the node that currently has the given name.
 type ChangeMember struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change ChangeMember_Change    `protobuf:"varint,1,opt,name=change,proto3,enum=lockstep.v1.ChangeMember_Change" json:"change,omitempty"`

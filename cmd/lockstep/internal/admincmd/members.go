@@ -39,7 +39,7 @@ func membersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `List, add, remove or replace cluster members. Changes that would make the cluster unavailable
 are rejected.
 
-All subcommands are safe to retry. Once the cluster has accepted a change, interrupting the
+Make one change at a time. Once the cluster has accepted a change, interrupting the
 command does not cancel it.`,
 		Annotations: cmdline.Footer(`Exit Codes:
   69   the cluster has no quorum
