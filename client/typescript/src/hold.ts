@@ -50,9 +50,10 @@ export class Hold implements Holder {
   loss(): LockLostError | undefined {
     this.channel.drain();
     const { state, marginMs } = this.granted;
+    const validMs = this.#validMs(); // read first, because the hold limit may pass between two clock reads
     if (state.mustStop) this.lose(...state.mustStop);
     else if (left(state.hold) <= marginMs) this.lose("its hold limit was reached", "hold_expired");
-    else if (this.#validMs() <= marginMs) this.lose("it could not be extended in time", "not_extended");
+    else if (validMs <= marginMs) this.lose("it could not be extended in time", "not_extended");
     return this.#loss?.error;
   }
 

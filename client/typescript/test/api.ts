@@ -212,6 +212,23 @@ test("hold", async () => {
   await assert.rejects(second, { reason: "hold_expired" });
 });
 
+test("a hold limit that passes between two clock reads is reported as expired", () => {
+  program(`import os from "node:os";
+    import { syncBuiltinESMExports } from "node:module";
+    const { uptime } = os;
+    let readsBeforeJump = Infinity;
+    os.uptime = () => uptime() + (readsBeforeJump-- > 0 ? 0 : 120);
+    syncBuiltinESMExports();
+    for (const reads of [0, 1, 2, 3]) {
+      const grant = await lock("/node/clock-reads/" + reads, { holdMs: 60_000 });
+      readsBeforeJump = reads;
+      while (!grant.signal.aborted) grant.remainingMs();
+      readsBeforeJump = Infinity;
+      assert.equal(grant.signal.reason.reason, "hold_expired");
+      await grant.release().catch(() => {});
+    }`);
+});
+
 test("released grants and their signals are collected", () => {
   program(`const shutdown = new AbortController();
     async function request() {
