@@ -49,6 +49,8 @@ type Raft interface {
 	// Suspect marks the leader as dead or alive. While it is marked dead, this node votes as if there
 	// were no leader.
 	Suspect(dead bool)
+	// DelayAppends keeps the leader of term from adding entries to this node's log for the given time.
+	DelayAppends(term uint64, delay time.Duration)
 	// Campaign starts an election with this node as candidate.
 	Campaign() error
 }
@@ -99,9 +101,16 @@ func New(node string, cfg Config, raft Raft, deps Deps) *Detector {
 }
 
 // View returns this node's view of the leader, which is sent in response to probes.
+//
+// Followers choose their candidate by the log positions in these views, but a suspected leader may
+// still deliver small entries. View then delays appends until the caller has had time to campaign.
+// Otherwise this node's log could overtake the candidate's, and the election would fail.
 func (d *Detector) View() *lockstepv1.ViewReply {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.missesLocked() {
+		d.raft.DelayAppends(d.term, 2*d.cfg.Interval)
+	}
 	return d.viewLocked()
 }
 

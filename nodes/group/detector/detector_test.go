@@ -26,6 +26,8 @@ type cluster struct {
 	nodes map[string]*node
 	// delay is each node's response time. A negative value means that it never responds.
 	delay map[string]time.Duration
+	// returnTrip is how old a view is when it arrives.
+	returnTrip time.Duration
 	// deaf holds the nodes that get no responses from the leader.
 	deaf map[string]bool
 }
@@ -45,6 +47,8 @@ type node struct {
 	campaigns int
 	ticks     int
 	pulse     chan struct{}
+	// delayedUntil is when the node accepts entries again.
+	delayedUntil time.Time
 }
 
 func (n *node) Term() uint64             { return locked(n, func() uint64 { return n.term }) }
@@ -58,6 +62,10 @@ func (n *node) LastContact() time.Time { return locked(n, func() time.Time { ret
 func (n *node) Pulse() <-chan struct{} { return n.pulse }
 
 func (n *node) Suspect(dead bool) { n.cluster.with(func() { n.suspects, n.ticks = dead, n.ticks+1 }) }
+
+func (n *node) DelayAppends(_ uint64, delay time.Duration) {
+	n.cluster.with(func() { n.delayedUntil = mono.Now().Add(delay) })
+}
 
 func (n *node) Campaign() error {
 	n.cluster.with(func() { n.campaigns++ })
@@ -94,7 +102,11 @@ func (n *node) ask(to string, reply func(*lockstepv1.ViewReply)) {
 	if delay < 0 {
 		return
 	}
-	mono.AfterFunc(delay, func() { reply(c.nodes[to].View()) })
+	mono.AfterFunc(delay, func() {
+		view := c.nodes[to].View()
+		mono.Sleep(locked(n, func() time.Duration { return c.returnTrip }))
+		reply(view)
+	})
 }
 
 func play(t *testing.T, f func(t *testing.T, c *cluster)) {
@@ -165,6 +177,25 @@ func TestNoElectionAfterLeaderContact(t *testing.T) {
 		c.with(func() { n2.contact = mono.Now() })
 		mono.Sleep(2 * every)
 		c.expect(t, 0, 0, "n3 agrees only after n2 has heard the leader")
+	})
+}
+
+// If the logs kept growing, each follower would find itself ahead of the other's outdated view.
+func TestOneNodeStartsAnElectionWhileEntriesArrive(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.delay["n1"], c.returnTrip = -1, 5*time.Millisecond })
+		mono.Sleep(time.Microsecond) // entries never arrive at the same instant as a probe
+		for range 6 * every / time.Millisecond {
+			mono.Sleep(time.Millisecond)
+			c.with(func() {
+				for _, n := range c.nodes {
+					if mono.Now().After(n.delayedUntil) {
+						n.lastIndex++
+					}
+				}
+			})
+		}
+		c.expect(t, 1, 0, "both logs stop growing at the same index")
 	})
 }
 

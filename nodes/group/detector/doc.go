@@ -2,5 +2,5 @@
 //
 // Plain Raft waits for a randomized timeout to avoid split votes. The detector avoids that delay by having the
 // followers agree on a single candidate, the one with the most up-to-date log. If they cannot agree, the normal
-// Raft timeout applies. The detector only changes when elections start, so it has no effect on safety.
+// Raft timeout applies. The detector only changes the timing of elections and appends, so it has no effect on safety.
 package detector

@@ -32,6 +32,8 @@ type dispatcher struct {
 	announce func(*raft.AppendEntriesRequest)
 	// pulse is the channel returned by Raft.Pulse.
 	pulse chan struct{}
+	// delay is set by Raft.DelayAppends.
+	delay atomic.Pointer[appendDelay]
 
 	// passing is read-locked by an ordinary request from the moment it is handed to Raft until Raft
 	// has responded. An installation write-locks it.
@@ -69,6 +71,9 @@ func (g *dispatcher) pass(ctx context.Context, request any, responses chan raft.
 	if isAppend && g.announce != nil {
 		g.announce(a)
 	}
+	if isAppend {
+		g.awaitDelay(ctx, a)
+	}
 	if isAppend && isHeartbeat(a) && g.installing.Load() > 0 && g.inTerm(a.Term) {
 		return heartbeatAck(a.Term), nil // respond without waiting for the snapshot install (rule U16)
 	}
@@ -98,6 +103,33 @@ func (g *dispatcher) pass(ctx context.Context, request any, responses chan raft.
 		}
 	}
 	return response, err
+}
+
+// appendDelay holds back the entries that the leader of term sends before until.
+type appendDelay struct {
+	term  uint64
+	until time.Time
+}
+
+// DelayAppends holds back entries from the leader of term for the given time. Heartbeats, other terms
+// and appends that Raft has already received are not affected. It does not block.
+func (r *Raft) DelayAppends(term uint64, delay time.Duration) {
+	r.transport.dispatcher.delay.Store(&appendDelay{term, r.deps.Clocks.Mono.Now().Add(delay)})
+}
+
+// awaitDelay waits until the current delay ends or ctx is canceled. It ignores later calls to
+// DelayAppends, so that they cannot stop replication indefinitely.
+func (g *dispatcher) awaitDelay(ctx context.Context, a *raft.AppendEntriesRequest) {
+	delay := g.delay.Load()
+	if delay == nil || delay.term != a.Term || len(a.Entries) == 0 {
+		return
+	}
+	if left := g.clock.Until(delay.until); left > 0 {
+		select {
+		case <-g.clock.After(left):
+		case <-ctx.Done():
+		}
+	}
 }
 
 func (g *dispatcher) handOff(

@@ -262,6 +262,27 @@ func TestSuspectedLeaderIsReplaced(t *testing.T) {
 	})
 }
 
+func TestDelayAppendsHoldsBackEntriesOfOneTerm(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		leader, follower := c.leader().raft, c.follower().raft
+		pass(time.Second)
+		follower.DelayAppends(follower.Term(), 150*time.Millisecond)
+		_, index, err := leader.Propose([]byte("a")).Wait()
+		require.NoError(t, err)
+		pass(100 * time.Millisecond)
+		require.Less(t, follower.LastIndex(), index)
+
+		follower.DelayAppends(follower.Term(), time.Hour)
+		pass(100 * time.Millisecond)
+		require.Equal(t, index, follower.LastIndex(), "an append is only delayed once")
+
+		follower.DelayAppends(follower.Term()-1, time.Hour)
+		index = c.propose("b")
+		pass(100 * time.Millisecond)
+		require.Equal(t, index, follower.LastIndex(), "a newer leader is not delayed")
+	})
+}
+
 func TestCampaignStartsElection(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		leader := c.leader()
