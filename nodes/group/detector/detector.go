@@ -27,6 +27,10 @@ type Config struct {
 // forgetAfter is the number of ticks after which Detector.slowest is halved.
 const forgetAfter = 100
 
+// delayLimit is the multiple of Config.Misses after which View stops delaying appends. Without it,
+// followers that are too few to start an election would slow down each other's replication indefinitely.
+const delayLimit = 5
+
 // Validate checks that all fields are in range.
 func (c Config) Validate() error {
 	if c.Interval <= 0 || c.Misses < 1 {
@@ -49,7 +53,7 @@ type Raft interface {
 	// Suspect marks the leader as dead or alive. While it is marked dead, this node votes as if there
 	// were no leader.
 	Suspect(dead bool)
-	// DelayAppends keeps the leader of term from adding entries to this node's log for the given time.
+	// DelayAppends holds back entries from the leader of term for up to the given time.
 	DelayAppends(term uint64, delay time.Duration)
 	// Campaign starts an election with this node as candidate.
 	Campaign() error
@@ -103,12 +107,12 @@ func New(node string, cfg Config, raft Raft, deps Deps) *Detector {
 // View returns this node's view of the leader, which is sent in response to probes.
 //
 // Followers choose their candidate by the log positions in these views, but a suspected leader may
-// still deliver small entries. View then delays appends until the caller has had time to campaign.
+// still deliver small entries. View then delays appends to give the caller time to campaign.
 // Otherwise this node's log could overtake the candidate's, and the election would fail.
 func (d *Detector) View() *lockstepv1.ViewReply {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.missesLocked() {
+	if d.missesLocked() && d.misses <= delayLimit*d.cfg.Misses {
 		d.raft.DelayAppends(d.term, 2*d.cfg.Interval)
 	}
 	return d.viewLocked()

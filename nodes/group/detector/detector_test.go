@@ -63,8 +63,10 @@ func (n *node) Pulse() <-chan struct{} { return n.pulse }
 
 func (n *node) Suspect(dead bool) { n.cluster.with(func() { n.suspects, n.ticks = dead, n.ticks+1 }) }
 
-func (n *node) DelayAppends(_ uint64, delay time.Duration) {
-	n.cluster.with(func() { n.delayedUntil = mono.Now().Add(delay) })
+func (n *node) DelayAppends(term uint64, delay time.Duration) {
+	if term == n.Term() {
+		n.cluster.with(func() { n.delayedUntil = mono.Now().Add(delay) })
+	}
 }
 
 func (n *node) Campaign() error {
@@ -196,6 +198,22 @@ func TestOneNodeStartsAnElectionWhileEntriesArrive(t *testing.T) {
 			})
 		}
 		c.expect(t, 1, 0, "both logs stop growing at the same index")
+	})
+}
+
+func TestAppendsAreOnlyDelayedEarlyInASuspicion(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		n2 := c.nodes["n2"]
+		probeDelays := func() bool {
+			n2.View()
+			return locked(n2, func() bool { return n2.delayedUntil.After(mono.Now()) })
+		}
+		assert.False(t, probeDelays(), "the leader is healthy")
+		c.with(func() { c.deaf["n2"] = true })
+		mono.Sleep(6 * every)
+		assert.True(t, probeDelays())
+		mono.Sleep(20 * every)
+		assert.False(t, probeDelays(), "a minority must not slow down replication forever")
 	})
 }
 

@@ -105,7 +105,7 @@ func (g *dispatcher) pass(ctx context.Context, request any, responses chan raft.
 	return response, err
 }
 
-// appendDelay holds back the entries that the leader of term sends before until.
+// appendDelay holds back entries from the leader of one term until a deadline.
 type appendDelay struct {
 	term  uint64
 	until time.Time
