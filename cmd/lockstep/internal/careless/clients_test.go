@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"lockstep/api/routes"
@@ -75,6 +76,8 @@ type job struct {
 	// A stubborn job keeps working during a drain, until its lock is revoked.
 	stubborn bool
 	stop     context.CancelFunc
+	// working is set while the job is in its critical section.
+	working atomic.Bool
 }
 
 // startJobs starts a holder and some waiters.
@@ -102,6 +105,8 @@ func (w *world) startJobs() {
 func (w *world) runJob(ctx context.Context, c *client.Client, j *job) {
 	firstOwner := w.stateOf(j.path).owner
 	_ = c.Do(ctx, j.path, func(ctx context.Context, g *client.Grant) error {
+		j.working.Store(true)
+		defer j.working.Store(false)
 		outages := w.outages.Load()
 		if w.stateOf(j.path).owner.cluster != firstOwner.cluster {
 			w.reach("waiter followed a move")
@@ -128,10 +133,16 @@ func (w *world) runJob(ctx context.Context, c *client.Client, j *job) {
 	})
 }
 
+// stopJobs cancels the jobs on the given paths and waits until they have left their critical sections.
+// That can take seconds, because a canceled request still waits for an unreachable cluster to confirm it.
 func (w *world) stopJobs(paths ...string) {
-	for _, j := range w.jobs {
-		if slices.Contains(paths, j.path) {
-			j.stop()
+	jobs := filter(w.jobs, func(j *job) bool { return slices.Contains(paths, j.path) })
+	for _, j := range jobs {
+		j.stop()
+	}
+	for _, j := range jobs {
+		for j.working.Load() {
+			time.Sleep(10 * time.Millisecond)
 		}
 	}
 	time.Sleep(10 * time.Millisecond) // wait for in-flight responses
