@@ -166,13 +166,15 @@ lockstep lock /orphans -- sh job`, 0, "stopped")
 }
 
 func reentrantInheritsYield(t *testing.T, c *harness.Cluster) {
-	jobEnds(t, c, `
+	for _, flags := range []string{"--yield 1m --ttl 4s", "--yield 1ms --ttl 5m"} {
+		jobEnds(t, c, `
 mkfifo begun
 echo 'trap "sleep 1; echo cleaned up; exit" TERM; echo >begun; while :; do sleep 0.1; done' >worker
-lockstep lock /yields --yield 1m -- lockstep lock /yields --reentrant --yield 1ms -- sh -c 'sh worker; true' &
+lockstep lock /yields `+flags+` -- lockstep lock /yields --reentrant --yield 1ms -- sh -c 'sh worker; true' &
 read x <begun
 kill $!
 wait`, 0, "cleaned up")
+	}
 }
 
 // A daemon acquires a separate lock and runs a job with --reentrant. The job only survives if it does

@@ -57,8 +57,8 @@ type Outer struct {
 	// Session identifies the session that holds the locks, formatted as cluster:epoch:id.
 	Session string     `json:"session"`
 	Locks   []HeldLock `json:"locks"`
-	// Yield is how long the process's command has to exit after a revocation.
-	Yield time.Duration `json:"yield_ns"`
+	// Grace is the longest time that the process's command has to exit after SIGTERM.
+	Grace time.Duration `json:"grace_ns"`
 }
 
 // HeldLock is the state of a held lock.

@@ -42,7 +42,7 @@ type Server struct {
 	grants  []Grant
 	// numbers maps paths to permit numbers.
 	numbers map[string]string
-	yield   time.Duration
+	grace   time.Duration
 	// Admit sets has and then closes admitted. The has function reports whether a process belongs to the command.
 	admitted chan struct{}
 	has      func(pid int, keep bool) bool
@@ -110,8 +110,8 @@ func (s *Server) Admit(has func(pid int, keep bool) bool) {
 // SetPermitNumbers sets the permit numbers, by path. Call it before Admit.
 func (s *Server) SetPermitNumbers(numbers map[string]string) { s.numbers = numbers }
 
-// SetYield sets how long the command has to exit after a revocation. Call it before Admit.
-func (s *Server) SetYield(yield time.Duration) { s.yield = yield }
+// SetGrace sets the longest time that the command has to exit after SIGTERM. Call it before Admit.
+func (s *Server) SetGrace(grace time.Duration) { s.grace = grace }
 
 // Dir returns the socket's private directory, or "" if there is no socket.
 func (s *Server) Dir() string { return s.dir }
@@ -229,7 +229,7 @@ func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
 
 // above returns the locks that this process and the enclosing ones still hold.
 func (s *Server) above(ctx context.Context, q Request) Response {
-	own := Outer{Session: s.session, Yield: s.yield}
+	own := Outer{Session: s.session, Grace: s.grace}
 	for _, g := range s.grants {
 		if now := g.State(); !now.HeldUntil.IsZero() {
 			own.Locks = append(own.Locks, s.heldLock(g, now))

@@ -93,7 +93,6 @@ func (j *job) run(
 	}
 	defer controls.Close()
 	controls.SetPermitNumbers(j.numbers)
-	controls.SetYield(j.flags.yield)
 	state := heldLocks(j.all, j.numbers)
 	maps.Copy(state, borrowed)
 	command.Env = environment(append(lockVariables(requested, state),
@@ -108,12 +107,14 @@ func (j *job) run(
 		window = min(window, j.flags.hold)
 	}
 	began, started := time.Now(), false
-	outcome, err := lockedjob.Run(command, j.all, lockedjob.Config{
+	cfg := lockedjob.Config{
 		Window: window, LossReason: func() string { return lossReason(j.session, j.all) }, Revoked: j.revoked.Done(), Yield: j.flags.yield,
 		Notef:      func(format string, args ...any) { j.out.Notef(format, args...) },
 		BeforeStop: withdrawer(j.out, j.member),
 		Started:    func(has func(int, bool) bool) { started = true; controls.Admit(has) },
-	})
+	}
+	controls.SetGrace(cfg.Grace())
+	outcome, err := lockedjob.Run(command, j.all, cfg)
 	j.ended.Store(true)
 	j.failed = started && (outcome.Lost || outcome.Code != 0)
 	if err := j.finishRun(ctx, started && !j.failed, outcome); err != nil {

@@ -142,7 +142,7 @@ func runBorrowed(ctx context.Context, out cli.Output, command lockedjob.Command,
 		return err
 	}
 	for _, outer := range now.Above {
-		yield = max(yield, outer.Yield)
+		yield = max(yield, outer.Grace)
 	}
 	controls, err := jobsocket.Serve[jobsocket.Grant]("" /* session */)
 	if err != nil {

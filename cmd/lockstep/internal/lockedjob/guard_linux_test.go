@@ -2,6 +2,7 @@ package lockedjob
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -88,6 +89,38 @@ func TestLateExitCodeIsPreserved(t *testing.T) {
 			assert.Equal(t, end.want, <-r.outcome)
 			require.Len(t, said, 1)
 			assert.Contains(t, said[0], "lockstep was stalled")
+		})
+	}
+}
+
+// A shell exits as soon as it receives SIGTERM. Its children must get as long to stop as the shell had.
+func TestChildrenCanStopUntilTheLockExpires(t *testing.T) {
+	validity := validFor(t, time.Hour)
+	cfg := Config{Window: 4 * time.Minute, LossReason: func() string { return "time is up" }, Notef: t.Logf, Yield: time.Millisecond}
+	r := runWith(t, validity, cfg, `sh -c 'trap "sleep 1; echo saved; exit" TERM; echo ready; while :; do sleep 0.05; done'; true`)
+	r.ready(t)
+	validity.remains(time.Minute)
+	assert.True(t, (<-r.outcome).Lost)
+	output, err := io.ReadAll(r.out)
+	require.NoError(t, err)
+	assert.Equal(t, "saved\n", string(output))
+}
+
+func TestChildrenAreKilledAtTheirDeadline(t *testing.T) {
+	for _, cause := range []string{"revocation", "expiry"} {
+		t.Run(cause, func(t *testing.T) {
+			validity, revoked := validFor(t, time.Hour), make(chan struct{})
+			r := runWith(t, validity, Config{
+				Window: time.Hour, LossReason: func() string { return "time is up" }, Notef: t.Logf, Revoked: revoked, Yield: time.Second,
+			}, `sh -c 'trap : TERM; echo ready; while :; do sleep 0.05; done'; true`)
+			r.ready(t)
+			if cause == "revocation" {
+				close(revoked)
+			} else {
+				validity.remains(3 * time.Second)
+			}
+			require.Eventually(t, func() bool { return len(r.outcome) > 0 }, 30*time.Second, time.Millisecond)
+			assert.True(t, (<-r.outcome).Lost)
 		})
 	}
 }

@@ -27,7 +27,7 @@ type Validity interface {
 }
 
 // Command describes the command to run. Use LookPath to resolve its Path. Run overwrites its Grace
-// field with Config.Yield.
+// field with Config.Grace.
 type Command = guard.Spec
 
 // Config controls how Run supervises the command.
@@ -51,6 +51,13 @@ type Config struct {
 	// Started, if not nil, is called once the command has started. Its argument reports whether a
 	// process belongs to the command.
 	Started func(has func(pid int, keep bool) bool)
+}
+
+// Grace returns the longest time between SIGTERM and SIGKILL, whether the grant is expiring or revoked.
+// Child processes get this long to stop after the main process exits, unless a deadline comes first.
+func (c Config) Grace() time.Duration {
+	p := planFor(c.Window)
+	return max(c.Yield, p.warn-p.kill)
 }
 
 // Outcome describes how the command exited.
@@ -161,7 +168,7 @@ func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
 	if !validity.Held() {
 		return Outcome{Lost: true}, errors.New("the lock was lost before the command could start")
 	}
-	command.Grace = cfg.Yield
+	command.Grace = cfg.Grace()
 	process, err := guard.Start(command, r.plan.guarded(validity.HeldUntil()))
 	if err != nil {
 		return Outcome{}, startError(command.Path, err)
