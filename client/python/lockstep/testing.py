@@ -49,7 +49,7 @@ class Cluster:
     def __exit__(self, *_: object) -> None:
         self._stack.close()
 
-    def take_away(self, path: str) -> None:
+    def force_release(self, path: str) -> None:
         """Force-releases a lock and waits until holders in this process have detected the loss."""
         calls = [call for core in cores.copy() for call in core.calls.copy()]
         claims = [call for call in calls if isinstance(call, Claim) and call.granted and path in call.terms.paths]

@@ -588,7 +588,7 @@ import lockstep.testing, logging
 logging.disable()
 with lockstep.testing.Cluster() as cluster:
     grant = lockstep.lock(path, wait=0).acquire()
-    cluster.take_away(path)
+    cluster.force_release(path)
     assert grant.lost.is_set()
 assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data)
 """)

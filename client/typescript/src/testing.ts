@@ -17,7 +17,7 @@ export interface Cluster extends AsyncDisposable {
   /** The data directory, for use with `new Client({ data })`. */
   readonly data: string;
   /** Force-releases a lock and waits until holders in this thread have detected the loss. */
-  takeAway(path: string): Promise<void>;
+  forceRelease(path: string): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -51,7 +51,7 @@ export async function startCluster(): Promise<Cluster> {
     rmSync(folder, { recursive: true, force: true });
   }
 
-  async function takeAway(path: string) {
+  async function forceRelease(path: string) {
     const observer = new Client({ data });
     const { holders } = await observer.explain(path).finally(() => observer.close());
     if (!holders.length) throw new RejectedError(`${path} is not held`, "no_grant");
@@ -66,7 +66,7 @@ export async function startCluster(): Promise<Cluster> {
       () => undefined,
       (error) => error,
     );
-    if (!failure) return { data, takeAway, stop, [Symbol.asyncDispose]: stop };
+    if (!failure) return { data, forceRelease, stop, [Symbol.asyncDispose]: stop };
     const missing = !node.pid || failure.code === "ENOENT";
     const portConflict = log.includes("in use by another process"); // a concurrent test chose the same free port
     if (!missing && !portConflict && node.exitCode === null && now() < end) continue;

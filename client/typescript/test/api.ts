@@ -370,7 +370,7 @@ test("fixture", async () => {
   program(`import { startCluster } from "lockstep-client/testing";
     const cluster = await startCluster();
     const { signal, path } = await lock("/node/fixture", { waitMs: 0 });
-    await cluster.takeAway(path);
+    await cluster.forceRelease(path);
     assert(signal.aborted);
     await cluster.stop();
     assert(!(await tryLock(path)));`);
