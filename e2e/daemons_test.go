@@ -181,7 +181,7 @@ func releasesAfterLateSuccess(t *testing.T, c *harness.Cluster) {
 	p.Signal(t, syscall.SIGSTOP)
 	harness.Eventually(t, "the end of the session", func() bool {
 		_, out := c.Run(t, "locks", "/cli/late")
-		return contains(out, "nobody")
+		return contains(out, "an ended session")
 	})
 	for _, guard := range children(t, p.Pid()) {
 		require.NoError(t, syscall.Kill(guard, syscall.SIGCONT))

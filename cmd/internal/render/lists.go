@@ -185,7 +185,7 @@ func labelsOf(sessions []client.SessionInfo) labels {
 // of returns the display name for a session.
 func (l labels) of(id client.SessionID) string {
 	if id == 0 {
-		return "nobody" // a persistent grant whose session has ended
+		return "an ended session" // only persistent grants outlive their session
 	}
 	if label := l[id]; label != "" {
 		return label
