@@ -168,7 +168,7 @@ Exit Codes:
 	flags.DurationVar(&f.minHold, "min-hold", 0,
 		"minimum time to hold the lock, even if CMD exits sooner")
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL; the lock is released after this long without a heartbeat")
-	flags.DurationVar(&f.delay, "delay", 0, "if the lock is lost, block new holders for this long so that in-flight writes can finish")
+	flags.DurationVar(&f.delay, "delay", 0, "if the lock expires, block new holders for this long so that in-flight writes can finish")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "time between SIGTERM and SIGKILL when the lock is revoked")
 	flags.BoolVar(&f.persistent, "persistent", false, "if CMD fails, keep the lock until it is released with \"lockstep release --force\"")
 	flags.BoolVar(&f.killDaemons, "kill-daemons", false, killDaemonsUsage)
