@@ -22,10 +22,14 @@ func (p *testClient) changeKey(op uint64, action history.KeyAction, hold time.Du
 }
 
 func (p *testClient) commitKeys(op uint64, change history.KeyChange) {
-	p.commit(history.Command{
-		Kind: history.CommandChangeKeys, SecretHash: fmt.Sprintf("%064d", p.index), Principal: p.name, Label: fmt.Sprint("redis host ", op),
-		Keys: history.ListOf(change),
-	})
+	p.commit(p.keysCommand(op, change))
+}
+
+func (p *testClient) keysCommand(op uint64, change history.KeyChange) history.Command {
+	return history.Command{
+		Kind: history.CommandChangeKeys, SecretHash: fmt.Sprintf("%032d%032d", p.index, op), Principal: p.name,
+		Label: fmt.Sprint("redis host ", op), Keys: history.ListOf(change),
+	}
 }
 
 func (p *testClient) holdKey(hold time.Duration) {

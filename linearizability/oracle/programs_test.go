@@ -52,3 +52,26 @@ func TestWitnessChecksPrograms(t *testing.T) {
 		})
 	}
 }
+
+// Two SETs share a log entry. The loser reads the winner's TTL later, after part of it has elapsed.
+func TestWitnessChecksTTLAfterLostRace(t *testing.T) {
+	set, pttl := history.Statement{Command: "SET k me NX PX 1000"}, history.Statement{Command: "PTTL k"}
+	put := history.KeyChange{Path: "/0/k", Action: history.KeyPut, Data: "me", Hold: time.Second}
+	for reply, valid := range map[string]bool{":900": true, ":1100": false, ":-2": false} {
+		t.Run(reply, func(t *testing.T) {
+			r := newRun(t)
+			winner, loser := r.join("c1"), r.join("c2")
+			won := winner.call(history.Call{Operation: history.OpProgram, Path: "/0", Program: history.ListOf(set)})
+			lost := loser.call(history.Call{Operation: history.OpProgram, Path: "/0", Program: history.ListOf(set, pttl)})
+			r.commit(winner.keysCommand(won, put), loser.keysCommand(lost, put))
+			winner.returned(won, history.Return{Outcome: history.OutcomeOK, Replies: history.ListOf(history.Reply{"+OK"})})
+			r.pass(100 * time.Millisecond)
+			loser.returned(lost, history.Return{Outcome: history.OutcomeOK, Replies: history.ListOf(history.Reply{"_"}, history.Reply{reply})})
+			if valid {
+				r.keeps(oracle.Witness)
+			} else {
+				r.breaks(oracle.Witness, "does not explain the program")
+			}
+		})
+	}
+}

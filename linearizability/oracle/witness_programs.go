@@ -74,10 +74,16 @@ func (w *witness) recordMoments() {
 		for _, path := range p.paths {
 			m.States[path] = w.model.Key(path)
 		}
-		if n := len(p.moments); n == 0 || p.moments[n-1].commit != nil || !maps.Equal(p.moments[n-1].States, m.States) {
+		if n := len(p.moments); n == 0 || !p.moments[n-1].covers(m) {
 			p.moments = append(p.moments, m)
 		}
 	}
+}
+
+// covers reports whether any read that is valid at next is also valid at m. A moment that was recorded for a
+// log command ends at that command's time, so it does not cover later reads of a TTL.
+func (m *moment) covers(next *moment) bool {
+	return m.commit == nil && m.Latest >= next.Latest && maps.Equal(m.States, next.States)
 }
 
 // programExecuted records a log command that the gateway issued for a Redis program. Only the keys in the
