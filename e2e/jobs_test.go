@@ -166,10 +166,10 @@ lockstep lock /orphans -- sh job`, 0, "stopped")
 }
 
 func reentrantInheritsYield(t *testing.T, c *harness.Cluster) {
-	for _, flags := range []string{"--yield 1m --ttl 4s", "--yield 1ms --ttl 5m"} {
+	for _, flags := range []string{"--yield 1m --ttl 10s", "--yield 1ms --ttl 5m"} {
 		jobEnds(t, c, `
 mkfifo begun
-echo 'trap "sleep 1; echo cleaned up; exit" TERM; echo >begun; while :; do sleep 0.1; done' >worker
+echo 'trap "sleep 2; echo cleaned up; exit" TERM; echo >begun; while :; do sleep 0.1; done' >worker
 lockstep lock /yields `+flags+` -- lockstep lock /yields --reentrant --yield 1ms -- sh -c 'sh worker; true' &
 read x <begun
 kill $!

@@ -22,6 +22,8 @@ type Spec struct {
 	Files [3]*os.File
 	// Grace is how long child processes have to exit after the main process exits in response to a stop signal.
 	Grace time.Duration
+	// StopGrace replaces Grace if it is longer and the stop signal came from Process.Signal.
+	StopGrace time.Duration
 	// KillDaemons treats daemons started by the command as part of the command. It requires Linux and /proc.
 	KillDaemons bool
 	// Scratch is an optional directory to remove if this process is killed.

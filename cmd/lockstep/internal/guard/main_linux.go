@@ -51,8 +51,9 @@ type setup struct {
 	// requests and reports are pipe file descriptors. They use high numbers to avoid colliding with
 	// descriptors that the command inherits.
 	requests, reports int
-	// grace, killDaemons and scratch are copied from Spec.
+	// grace, stopGrace, killDaemons and scratch are copied from Spec.
 	grace       time.Duration
+	stopGrace   time.Duration
 	killDaemons bool
 	scratch     string
 	// program is the path to the lockstep executable.
@@ -62,28 +63,29 @@ type setup struct {
 // arguments encodes the guard's command line. The caller appends the command's arguments.
 func (s setup) arguments(path string) []string {
 	return []string{
-		guardName, strconv.Itoa(s.requests), strconv.Itoa(s.reports), strconv.Itoa(int(s.grace / time.Millisecond)), s.scratch, s.program,
-		strconv.FormatBool(s.killDaemons), path,
+		guardName, strconv.Itoa(s.requests), strconv.Itoa(s.reports), strconv.Itoa(int(s.grace / time.Millisecond)),
+		strconv.Itoa(int(s.stopGrace / time.Millisecond)), s.scratch, s.program, strconv.FormatBool(s.killDaemons), path,
 	}
 }
 
 // parse decodes the guard's command line, excluding argv[0], and returns the command's path and arguments.
 func (s *setup) parse(arguments []string) (rest []string, err error) {
-	if len(arguments) < 8 {
+	if len(arguments) < 9 {
 		return nil, syscall.EINVAL
 	}
-	var grace int
-	for i, n := range []*int{&s.requests, &s.reports, &grace} {
+	var grace, stopGrace int
+	for i, n := range []*int{&s.requests, &s.reports, &grace, &stopGrace} {
 		*n, err = strconv.Atoi(arguments[i])
 		if err != nil {
 			return nil, err
 		}
 	}
 	s.grace = time.Duration(grace) * time.Millisecond
-	s.scratch = arguments[3]
-	s.program = arguments[4]
-	s.killDaemons, err = strconv.ParseBool(arguments[5])
-	return arguments[6:], err
+	s.stopGrace = time.Duration(stopGrace) * time.Millisecond
+	s.scratch = arguments[4]
+	s.program = arguments[5]
+	s.killDaemons, err = strconv.ParseBool(arguments[6])
+	return arguments[7:], err
 }
 
 // guard runs the command. It kills all of the command's processes when the deadline passes, lockstep
@@ -269,6 +271,9 @@ func (g *supervisor) handleRequest(o request) {
 		g.until = o.until
 	case !o.relayed:
 		g.stopRequested = g.stopRequested || isStopSignal(o.signal) && g.command.running()
+		if g.stopRequested {
+			g.grace = max(g.grace, g.stopGrace)
+		}
 		g.send(o.signal)
 	default:
 		offset, _ := o.until.left()

@@ -73,7 +73,7 @@ func Start(spec Spec, until time.Time) (*Process, error) {
 
 // begin starts the guard process.
 func (p *Process) begin(spec Spec, theirRequests, theirReports *os.File) error {
-	s := setup{program: self(), grace: spec.Grace, scratch: spec.Scratch, killDaemons: spec.KillDaemons}
+	s := setup{program: self(), grace: spec.Grace, stopGrace: spec.StopGrace, scratch: spec.Scratch, killDaemons: spec.KillDaemons}
 	for _, pipe := range []struct {
 		from *os.File
 		to   *int

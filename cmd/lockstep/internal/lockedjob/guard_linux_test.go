@@ -106,21 +106,25 @@ func TestChildrenCanStopUntilTheLockExpires(t *testing.T) {
 	assert.Equal(t, "saved\n", string(output))
 }
 
+// The hour-long window allows children about 15 minutes to stop, but an earlier deadline takes precedence.
 func TestChildrenAreKilledAtTheirDeadline(t *testing.T) {
-	for _, cause := range []string{"revocation", "expiry"} {
+	for _, cause := range []string{"revocation", "expiry", "signal"} {
 		t.Run(cause, func(t *testing.T) {
 			validity, revoked := validFor(t, time.Hour), make(chan struct{})
 			r := runWith(t, validity, Config{
 				Window: time.Hour, LossReason: func() string { return "time is up" }, Notef: t.Logf, Revoked: revoked, Yield: time.Second,
 			}, `sh -c 'trap : TERM; echo ready; while :; do sleep 0.05; done'; true`)
 			r.ready(t)
-			if cause == "revocation" {
+			switch cause {
+			case "revocation":
 				close(revoked)
-			} else {
+			case "expiry":
 				validity.remains(3 * time.Second)
+			case "signal":
+				require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGTERM))
 			}
 			require.Eventually(t, func() bool { return len(r.outcome) > 0 }, 30*time.Second, time.Millisecond)
-			assert.True(t, (<-r.outcome).Lost)
+			assert.Equal(t, cause != "signal", (<-r.outcome).Lost)
 		})
 	}
 }

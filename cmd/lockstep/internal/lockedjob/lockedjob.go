@@ -27,7 +27,7 @@ type Validity interface {
 }
 
 // Command describes the command to run. Use LookPath to resolve its Path. Run overwrites its Grace
-// field with Config.Grace.
+// and StopGrace fields.
 type Command = guard.Spec
 
 // Config controls how Run supervises the command.
@@ -54,7 +54,8 @@ type Config struct {
 }
 
 // Grace returns the longest time between SIGTERM and SIGKILL, whether the grant is expiring or revoked.
-// Child processes get this long to stop after the main process exits, unless a deadline comes first.
+// Child processes get this long to stop even if the main process exits first. After a signal from
+// outside, such as Ctrl-C, they only get Yield.
 func (c Config) Grace() time.Duration {
 	p := planFor(c.Window)
 	return max(c.Yield, p.warn-p.kill)
@@ -168,7 +169,7 @@ func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
 	if !validity.Held() {
 		return Outcome{Lost: true}, errors.New("the lock was lost before the command could start")
 	}
-	command.Grace = cfg.Grace()
+	command.Grace, command.StopGrace = cfg.Yield, cfg.Grace()
 	process, err := guard.Start(command, r.plan.guarded(validity.HeldUntil()))
 	if err != nil {
 		return Outcome{}, startError(command.Path, err)
