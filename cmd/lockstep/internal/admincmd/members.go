@@ -20,7 +20,7 @@ var (
 	errChangeUnknown error = &cli.Error{
 		Text: "the membership change may or may not have been applied",
 		Code: cli.ExitUnavailable,
-		Hint: "once `lockstep status` reports a quorum, run `lockstep members` to check before you retry",
+		Hint: "once `lockstep status` reports a quorum, run `lockstep members` to see whether it was applied",
 	}
 	// errNoMajority is returned when there is no leader to process a membership change.
 	errNoMajority error = &cli.Error{

@@ -19,7 +19,7 @@ func TestFailedMemberChange(t *testing.T) {
 		hint  string
 	}{
 		{"no leader", nil, 69, "start a majority"},
-		{"unknown outcome", client.ErrOutcomeUnknown, 69, "check before you retry"},
+		{"unknown outcome", client.ErrOutcomeUnknown, 69, "whether it was applied"},
 		{"not permitted", client.ErrNotPermitted, 77, "lockstep config"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
