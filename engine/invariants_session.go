@@ -108,6 +108,9 @@ func sessionNotFromTheFuture(e *Engine, s *session) error {
 			return violated("owner %d has age %d, last assigned age is %d", kept.owner, kept.age, e.lastAge)
 		}
 	}
+	if n := len(s.endedWaits); n > 0 && s.endedWaits[n-1].Position.Index > e.index {
+		return violated("a wait ended at %v, but the last entry is %d", s.endedWaits[n-1].Position, e.index)
+	}
 	return nil
 }
 

@@ -230,6 +230,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"RepliesInWindow", "acknowledged response", func(e *Engine) { of(e, 2).ackedThrough = 2 }},
 		{"RepliesInWindow", "a sequence beyond the last", func(e *Engine) { of(e, 3).replies = nil; of(e, 3).lastSequence = MaxSequence + 1 }},
 		{"OutcomesInOrder", "an outcome of nothing", func(e *Engine) { of(e, 2).endedWaits[0].Reason = 0 }},
+		{"NothingFromTheFuture", "a future wait outcome", func(e *Engine) {
+			waits := of(e, 2).endedWaits
+			waits[len(waits)-1].Position.Index = e.index + 1
+		}},
 		{"SessionsWellFormed", "a session to come", func(e *Engine) { e.lastSession = 1 }},
 		{"SessionsWellFormed", "more silence than TTL", func(e *Engine) { of(e, 2).silence = MaxTTL }},
 		{"SessionsWellFormed", "silence without jeopardy", func(e *Engine) { of(e, 3).silence = 1 }},
