@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 )
 
@@ -199,7 +200,7 @@ func (e *Engine) review() {
 		}
 		next.review.next++
 		e.spend(1)
-		if s, _ := e.sessions.Get(w.session); s.state != SessionExpired && !e.mayWait(s, w) {
+		if s, _ := cow.Get(&e.sessions, w.session); s.state != SessionExpired && !e.mayWait(s, w) {
 			e.spend(movesPerEnd * e.movesOf(w))
 			e.endWait(w, EndForbidden)
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/logtime"
 	"lockstep/engine/queue"
@@ -90,7 +91,7 @@ func (e *Engine) grantedResponse(w *waiter, first Token) Result {
 	for i := range w.requested {
 		l, _ := e.findLock(w.requested[i].Path)
 		g, _ := l.holders.get(first + Token(i))
-		if l.line != nil && l.line.lockDelays.Len() > 0 {
+		if l.line != nil && cow.Len(&l.line.lockDelays) > 0 {
 			testprobe.Reached(testprobe.EngineGrantedBesideALockDelay)
 		}
 		if i == 0 {
@@ -220,7 +221,7 @@ func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 	}
 	if scheme.detects() {
 		links, sure := e.breakDeadlock(&q, searchInline)
-		if _, waits := e.waiting.Get(q.id); !waits {
+		if _, waits := cow.Get(&e.waiting, q.id); !waits {
 			return e.respondInstead(&q, links)
 		}
 		if !sure {
@@ -228,7 +229,7 @@ func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 		}
 	}
 	l, _ := e.findLock(q.path())
-	return &Queued{Waiter: q.id, Position: e.position(), Ahead: uint32(l.line.waiters.Ahead(q.key))}
+	return &Queued{Waiter: q.id, Position: e.position(), Ahead: uint32(queue.Ahead(&l.line.waiters, q.key))}
 }
 
 // enqueue assigns a WaiterID to a request and adds it to the queues.
@@ -253,7 +254,7 @@ func (e *Engine) queueAgain(s *session, w *waiter) {
 	for _, p := range w.places {
 		e.lockAt(p.path).enter(e.generation, w, p.mode)
 	}
-	e.waiting.Insert(e.generation, w.id, w)
+	cow.Insert(&e.waiting, e.generation, w.id, w)
 	e.indexWaiter(s, w)
 }
 
@@ -262,7 +263,7 @@ func (l *lock) enter(generation uint64, w *waiter, m Mode) {
 	if l.line == nil {
 		l.line = newLine()
 	}
-	l.line.waiters.Enter(generation, w.key, m, w)
+	queue.Enter(&l.line.waiters, generation, w.key, m, w)
 	if want := w.wanted(l.path); want != nil {
 		l.line.wanted++
 		l.of = want.Of
@@ -280,14 +281,14 @@ func (e *Engine) lockAt(path string) *lock {
 
 // indexWaiter adds a queued request to the session and engine indexes.
 func (e *Engine) indexWaiter(s *session, w *waiter) {
-	s.growing().waits.Insert(e.generation, w.id, w)
-	s.own.asking.Insert(e.generation, w.owner, w)
-	s.own.asked.Insert(e.generation, w.sequence, w)
+	cow.Insert(&s.growing().waits, e.generation, w.id, w)
+	cow.Insert(&s.own.asking, e.generation, w.owner, w)
+	cow.Insert(&s.own.asked, e.generation, w.sequence, w)
 	if s.carries(w.owner) {
-		e.carriers.Insert(0, w.id, w)
+		cow.Insert(&e.carriers, 0, w.id, w)
 	}
 	for _, o := range s.outers() {
-		e.inner.Insert(e.generation, innerKey{o, w.id}, w)
+		cow.Insert(&e.inner, e.generation, innerKey{o, w.id}, w)
 	}
 	s.waiters++
 	s.wanted += uint32(len(w.requested))
@@ -296,6 +297,6 @@ func (e *Engine) indexWaiter(s *session, w *waiter) {
 	e.charge(s.user, totalShare(w.requested), w.memory())
 	e.waiters++
 	if w.deadline != 0 {
-		e.due.Insert(0, dueKey{w.deadline, w.since}, dueItem{kind: dueWait, waiter: w})
+		cow.Insert(&e.due, 0, dueKey{w.deadline, w.since}, dueItem{kind: dueWait, waiter: w})
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"lockstep/api/routes"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // ActivateCluster is the only command that allows a new, wiped or restored cluster to serve requests.
@@ -75,12 +76,12 @@ func (e *Engine) ownEverything(s *session, table routes.Table) Result {
 }
 
 func (e *Engine) hasData() bool {
-	for _, l := range e.locks.All() {
+	for _, l := range cow.All(&e.locks) {
 		if l.used() {
 			return true
 		}
 	}
-	return e.records.Len() > 0
+	return cow.Len(&e.records) > 0
 }
 
 // RemovedDetail is the error message for requests that a removed cluster no longer serves.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 )
@@ -23,7 +24,7 @@ type blocker struct {
 //
 // Each visited item costs one search step. Iteration stops when the entry's budget is spent.
 func (e *Engine) obstacles(w *waiter, yield func(blocker) bool) {
-	s, _ := e.sessions.Get(w.session)
+	s, _ := cow.Get(&e.sessions, w.session)
 	for _, p := range w.places {
 		l, found := e.findLock(p.path)
 		if !found {
@@ -73,7 +74,7 @@ func (e *Engine) blockersOf(l *lock, s *session, w *waiter, m Mode) mode.Set {
 
 func (e *Engine) aheadBlockers(l *lock, w *waiter, modes mode.Set, yield func(blocker) bool) bool {
 	for other := range modes.All() {
-		for ahead := range l.line.waiters.InMode(other, w.key) {
+		for ahead := range queue.InMode(&l.line.waiters, other, w.key) {
 			if !e.spendStep() || !yield(blocker{lock: l, ahead: ahead}) {
 				return false
 			}
@@ -92,7 +93,7 @@ func (e *Engine) belowBlockers(w *waiter, want *LockRequest, yield func(blocker)
 	if !found || !mode.Incompatible(want.Mode).HasAny(announced&top.granted.Set()) {
 		return true
 	}
-	for path, l := range e.locks.From(want.Path + "/") {
+	for path, l := range cow.From(&e.locks, want.Path+"/") {
 		if !lockpath.Contains(want.Path, path) {
 			break
 		}

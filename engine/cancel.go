@@ -1,10 +1,13 @@
 package engine
 
-import "lockstep/internal/testprobe"
+import (
+	"lockstep/engine/cow"
+	"lockstep/internal/testprobe"
+)
 
 // cancel cancels a request, which may be waiting, already complete or not yet received.
 func (e *Engine) cancel(s *session, c *Cancel) Result {
-	if w, waits := s.own.asked.Get(c.Target); waits {
+	if w, waits := cow.Get(&s.own.asked, c.Target); waits {
 		e.endWait(w, EndCancelled)
 		return &Cancelled{Outcome: Withdrawn, Position: e.position()}
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 )
 
 // checkCapacity rejects a request that would exceed a limit. Waiters reserve capacity when they are
@@ -15,7 +16,7 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	}
 	if missing > 0 {
 		own := s.user.share + totalShare(w.requested)
-		if rejection := e.exceeded(e.permissionsOf(s), limitLocks, uint64(e.limits.Locks), e.locks.Len()+missing, own); rejection != nil {
+		if rejection := e.exceeded(e.permissionsOf(s), limitLocks, uint64(e.limits.Locks), cow.Len(&e.locks)+missing, own); rejection != nil {
 			return rejection
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"lockstep/api/capacity"
 	"lockstep/api/lockpath"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // CapacityView is a View with a copy of each principal's usage.
@@ -29,11 +30,12 @@ func (e *Engine) CapacityView() *CapacityView {
 // Measure reports usage for the limits that the engine tracks with running totals.
 func (v *CapacityView) Measure(r capacity.Report) {
 	v.measurePrincipals(r)
-	v.measureBudget(r, capacity.Sessions, v.sessions.Len()-v.leases, uint64(v.limits.Sessions), func(u *user) int { return int(u.Sessions) })
-	v.measureBudget(r, capacity.Locks, v.locks.Len(), uint64(v.limits.Locks), func(u *user) int { return u.share })
+	sessions := cow.Len(&v.sessions) - v.leases
+	v.measureBudget(r, capacity.Sessions, sessions, uint64(v.limits.Sessions), func(u *user) int { return int(u.Sessions) })
+	v.measureBudget(r, capacity.Locks, cow.Len(&v.locks), uint64(v.limits.Locks), func(u *user) int { return u.share })
 	v.measureBudget(r, capacity.MemoryBytes, v.memory, v.limits.Memory(), func(u *user) int { return u.Memory })
 	v.measureBudget(r, capacity.ValueBytes, int(v.valueBytes), uint64(v.limits.ValueBytes), func(u *user) int { return u.ValueBytes })
-	v.measureBudget(r, capacity.Policies, v.rules.Len(), MaxRules, func(u *user) int { return int(u.Rules) })
+	v.measureBudget(r, capacity.Policies, cow.Len(&v.rules), MaxRules, func(u *user) int { return int(u.Rules) })
 	limiters, runs := v.recordTotals()
 	v.measureBudget(r, capacity.RateLimiters, limiters, v.limits.Limiters(), func(u *user) int { return int(u.Limiters) })
 	v.measureBudget(r, capacity.RunRecords, runs, v.limits.Runs(), func(u *user) int { return int(u.Runs) })
@@ -94,7 +96,7 @@ func (v *CapacityView) measureBudget(r capacity.Report, l *capacity.Limit, used 
 
 func (v *CapacityView) measureLocks(r capacity.Report) {
 	var requests, reentries capacity.Top
-	for path, l := range v.locks.All() {
+	for path, l := range cow.All(&v.locks) {
 		if n := int64(l.requests()); n > requests.Used {
 			requests = capacity.Top{Kind: "lock", Name: path, Used: n}
 		}
@@ -115,7 +117,7 @@ func (v *CapacityView) measureSessions(r capacity.Report) {
 			*top = capacity.Top{Kind: "session", Name: strconv.FormatUint(uint64(s.id), 10), Used: n}
 		}
 	}
-	for _, s := range v.sessions.All() {
+	for _, s := range cow.All(&v.sessions) {
 		if s.lease == nil { // skip leases, which cannot acquire more locks
 			raise(&locks, s, int64(s.grants+s.wanted))
 			raise(&waiters, s, int64(s.waiters)+int64(len(s.endedWaits)))
@@ -148,10 +150,10 @@ func (v *CapacityView) measureNamespaces(r capacity.Report) {
 			previous = namespace
 		}
 	}
-	for path := range v.locks.All() {
+	for path := range cow.All(&v.locks) {
 		visit(path)
 	}
-	for key := range v.records.All() {
+	for key := range cow.All(&v.records) {
 		visit(key.Path)
 	}
 }

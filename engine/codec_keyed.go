@@ -1,5 +1,7 @@
 package engine
 
+import "lockstep/engine/cow"
+
 // Minimum encoded sizes.
 const (
 	minRateLimitBytes  = 6
@@ -71,7 +73,7 @@ func (e *Engine) restoreKeyedRecords(s *snapshotReader, count uint64) (valid boo
 		if !reader(s.record(seedKeyed)).keyedRecord(r).done() {
 			return false
 		}
-		if last, _, some := e.records.Max(); some && last.compare(r.key) >= 0 {
+		if last, _, some := cow.Max(&e.records); some && last.compare(r.key) >= 0 {
 			return false
 		}
 		r.generation, r.sum = e.generation, s.share

@@ -3,6 +3,7 @@ package engine
 import (
 	"lockstep/api/lockpath"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // Minimum encoded sizes, used to reject impossible element counts before allocating memory.
@@ -31,9 +32,9 @@ type recordCounts struct {
 
 func (st *state) recordCounts() recordCounts {
 	return recordCounts{
-		acl: st.acl != nil, left: uint64(st.left.Len()), sessions: uint64(st.sessions.Len()), locks: uint64(st.locks.Len()),
-		waiters: uint64(st.waiting.Len()), pendingChecks: uint64(st.pendingChecks.Len()), receipts: uint64(st.receipts.Len()),
-		keyed: uint64(st.records.Len()), rateReceipts: uint64(st.rateReceipts.Len()),
+		acl: st.acl != nil, left: uint64(cow.Len(&st.left)), sessions: uint64(cow.Len(&st.sessions)), locks: uint64(cow.Len(&st.locks)),
+		waiters: uint64(cow.Len(&st.waiting)), pendingChecks: uint64(cow.Len(&st.pendingChecks)), receipts: uint64(st.receipts.Len()),
+		keyed: uint64(cow.Len(&st.records)), rateReceipts: uint64(st.rateReceipts.Len()),
 	}
 }
 
@@ -63,10 +64,10 @@ func (x codec) header(st *state, n *recordCounts) codec {
 }
 
 func (x codec) allRules(st *state) codec {
-	n := st.rules.Len()
+	n := cow.Len(&st.rules)
 	x = x.count(&n, minRulesBytes)
 	if x.writes() {
-		for _, r := range st.rules.All() {
+		for _, r := range cow.All(&st.rules) {
 			x = x.rules(r)
 		}
 		return x
@@ -74,10 +75,10 @@ func (x codec) allRules(st *state) codec {
 	for range n {
 		next := new(rules)
 		x = x.rules(next)
-		if last, _, some := st.rules.Max(); x.failed() || some && last >= next.path {
+		if last, _, some := cow.Max(&st.rules); x.failed() || some && last >= next.path {
 			return x.must(false)
 		}
-		st.rules.Insert(0, next.path, next)
+		cow.Insert(&st.rules, 0, next.path, next)
 		x = x.must(next.since.Compare(st.reordered) <= 0)
 	}
 	return x
@@ -324,14 +325,14 @@ func (x codec) lockDelays(l *lock) codec {
 func (x codec) anyLockDelays(l *lock) codec {
 	n := 0
 	if l.line != nil {
-		n = l.line.lockDelays.Len()
+		n = cow.Len(&l.line.lockDelays)
 	}
 	x = x.count(&n, minLockDelayBytes)
 	if n == 0 {
 		return x
 	}
 	if x.writes() {
-		for _, c := range l.line.lockDelays.All() {
+		for _, c := range cow.All(&l.line.lockDelays) {
 			x = x.lockDelay(&c)
 		}
 		return x
@@ -340,10 +341,10 @@ func (x codec) anyLockDelays(l *lock) codec {
 	for range n {
 		var c lockDelay
 		x = x.lockDelay(&c)
-		if last, _, some := l.line.lockDelays.Max(); x.failed() || some && last.Compare(c.since) >= 0 {
+		if last, _, some := cow.Max(&l.line.lockDelays); x.failed() || some && last.Compare(c.since) >= 0 {
 			return x.must(false)
 		}
-		l.line.lockDelays.Insert(0, c.since, c)
+		cow.Insert(&l.line.lockDelays, 0, c.since, c)
 		l.line.delaySum += c.fingerprint()
 		l.granted.Add(c.Mode)
 		l.taken += c.Permits

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 
+	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
@@ -157,7 +158,7 @@ func (l *lock) conversions(from, to Mode) iter.Seq[*waiter] {
 		if l.line == nil {
 			return
 		}
-		for k, w := range l.line.ranks.conversions.From(conversionKey{from: from, to: to}) {
+		for k, w := range cow.From(&l.line.ranks.conversions, conversionKey{from: from, to: to}) {
 			if k.from != from || k.to != to || !yield(w) {
 				return
 			}

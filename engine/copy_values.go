@@ -8,6 +8,7 @@ import (
 
 	"lockstep/api/routes"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 )
 
@@ -150,7 +151,7 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	switch {
 	case outdated:
 		return e.rejectRoutes("another move of %v has already started or finished: see `lockstep routes`", c.Range)
-	case e.locks.Len()+records > int(e.limits.Locks):
+	case cow.Len(&e.locks)+records > int(e.limits.Locks):
 		return e.exhausted(limitLocks)
 	case int(e.valueBytes)+bytes > int(e.limits.ValueBytes):
 		return e.exhausted(limitValues)
@@ -195,7 +196,7 @@ func (v *View) inRange(r routes.Range, after string) iter.Seq[*lock] {
 }
 
 func (v *View) copyOf(l *lock) CopiedValue {
-	principal, _ := v.left.Get(Leftover{Path: l.path, Kind: LeftoverValue})
+	principal, _ := cow.Get(&v.left, Leftover{Path: l.path, Kind: LeftoverValue})
 	return CopiedValue{Path: l.path, Data: l.value.Data, Version: l.value.Version, Principal: principal}
 }
 
@@ -220,10 +221,10 @@ func (v *View) ValuesIn(r routes.Range, after RecordKey) iter.Seq[CopiedValue] {
 
 // Summarize scans a range and returns its summary. The cluster must have a routing table.
 func (v *View) Summarize(r routes.Range) RangeSummary {
-	s := RangeSummary{FreeLocks: uint64(int(v.limits.Locks) - v.locks.Len()), FreeValueBytes: uint64(v.limits.ValueBytes) - v.valueBytes}
+	s := RangeSummary{FreeLocks: uint64(int(v.limits.Locks) - cow.Len(&v.locks)), FreeValueBytes: uint64(v.limits.ValueBytes) - v.valueBytes}
 	var encoded []byte
 	for l := range v.inRange(r, "") {
-		if l.holders.len() > 0 || l.line != nil && l.line.lockDelays.Len() > 0 {
+		if l.holders.len() > 0 || l.line != nil && cow.Len(&l.line.lockDelays) > 0 {
 			s.addBusy(l)
 		}
 		if l.value != nil {

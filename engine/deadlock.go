@@ -56,7 +56,7 @@ const inlineSearches = 8
 // sure is false if the search ran out of steps without reaching a decision. The caller must then
 // recheck the request in a later entry.
 func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) {
-	w, _ = e.waiting.Get(w.id) // reload w, since settle may have replaced it with a parked copy
+	w, _ = cow.Get(&e.waiting, w.id) // reload w, since settle may have replaced it with a parked copy
 	budget := e.budgets.searchSteps
 	switch how {
 	case searchInline:
@@ -111,17 +111,17 @@ func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) 
 func (e *Engine) awaited(w *waiter) bool {
 	for _, p := range w.places {
 		l, _ := e.findLock(p.path)
-		if l.line.waiters.Ahead(w.key) != l.line.waiters.Len()-1 {
+		if queue.Ahead(&l.line.waiters, w.key) != queue.Len(&l.line.waiters)-1 {
 			return true
 		}
 	}
-	s, _ := e.sessions.Get(w.session)
+	s, _ := cow.Get(&e.sessions, w.session)
 	return e.awaitedFor(Outer{w.session, w.owner}) || slices.ContainsFunc(s.outers(), e.awaitedFor)
 }
 
 // awaitedFor reports whether any request might be blocked by one of o's grants.
 func (e *Engine) awaitedFor(o Outer) bool {
-	s, lives := e.sessions.Get(o.Session)
+	s, lives := cow.Get(&e.sessions, o.Session)
 	if !lives {
 		return false
 	}
@@ -137,7 +137,7 @@ func (e *Engine) awaitedFor(o Outer) bool {
 		l, _ := e.findLock(k.path)
 		g, _ := l.holders.get(token)
 		for _, p := range e.places(make([]place, 0, 8), []LockRequest{{Path: k.path, Mode: g.mode}}) {
-			if l, _ := e.findLock(p.path); l.line != nil && l.line.waiters.Modes().HasAny(queue.Blockers(p.mode)) {
+			if l, _ := e.findLock(p.path); l.line != nil && queue.Modes(&l.line.waiters).HasAny(queue.Blockers(p.mode)) {
 				return true
 			}
 		}
@@ -150,7 +150,7 @@ const maxGrantsExamined = 64
 
 // first returns the first request with an ID of at least from.
 func first(of *cow.Tree[WaiterID, *waiter], from WaiterID) (WaiterID, *waiter, bool) {
-	for id, w := range of.From(from) {
+	for id, w := range cow.From(of, from) {
 		return id, w, true
 	}
 	return 0, nil, false
@@ -162,8 +162,8 @@ func (e *Engine) recheckWaiter(w *waiter) {
 	if w == nil {
 		return
 	}
-	s, _ := e.sessions.Get(w.session)
-	if _, waits := e.waiting.Get(w.id); !waits || !e.fit(s, w) || !e.rulesOf(w.path()).Scheme.detects() {
+	s, _ := cow.Get(&e.sessions, w.session)
+	if _, waits := cow.Get(&e.waiting, w.id); !waits || !e.fit(s, w) || !e.rulesOf(w.path()).Scheme.detects() {
 		return
 	}
 	if _, sure := e.breakDeadlock(w, searchInline); !sure {
@@ -174,7 +174,7 @@ func (e *Engine) recheckWaiter(w *waiter) {
 // respondInstead handles a wait that started and ended in the same entry. It removes the recorded wait
 // outcome and returns the equivalent direct response.
 func (e *Engine) respondInstead(w *waiter, links []Link) Result {
-	s, _ := e.sessions.Get(w.session)
+	s, _ := cow.Get(&e.sessions, w.session)
 	i := slices.IndexFunc(s.endedWaits, func(o WaitOutcome) bool { return o.Waiter == w.id })
 	outcome := s.endedWaits[i]
 	s.endedWaits = slices.Delete(s.endedWaits, i, i+1)
@@ -227,11 +227,11 @@ func (s *Deadlock) namespace() string {
 
 // waitOf returns an owner's waiting request, or nil if it has none that can still be granted.
 func (e *Engine) waitOf(session SessionID, owner OwnerID) *waiter {
-	s, found := e.sessions.Get(session)
+	s, found := cow.Get(&e.sessions, session)
 	if !found || s.waiters == 0 {
 		return nil
 	}
-	if w, asks := s.own.asking.Get(owner); asks && e.fit(s, w) {
+	if w, asks := cow.Get(&s.own.asking, owner); asks && e.fit(s, w) {
 		return w
 	}
 	return nil
@@ -240,7 +240,7 @@ func (e *Engine) waitOf(session SessionID, owner OwnerID) *waiter {
 func (e *Engine) labelsOf(links []Link) []string {
 	labels := make([]string, len(links))
 	for i := range links {
-		s, _ := e.sessions.Get(links[i].Session)
+		s, _ := cow.Get(&e.sessions, links[i].Session)
 		labels[i] = s.client.Label
 	}
 	return labels

@@ -10,7 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
+	"lockstep/engine/queue"
 )
 
 // randomOwners simulates owners that randomly acquire, convert and release locks with deadlock
@@ -326,7 +328,7 @@ func TestDeadlocksAreFoundInLaterEntries(t *testing.T) {
 // allowed to preempt. Semaphore holders are exempt because only some need to be wounded.
 func waitsForElders(t *testing.T, e *Engine, id WaiterID) {
 	t.Helper()
-	w, _ := e.waiting.Get(id)
+	w, _ := cow.Get(&e.waiting, id)
 	e.obstacles(w, func(o blocker) bool {
 		asked := o.permit || o.grant != nil && o.grant.terms().revocation != 0
 		elder := o.seniority().compare(w.seniority()) < 0 || !e.canPreempt(w.session, o.seniority().session, o.lock.path)
@@ -345,9 +347,9 @@ func TestRuleChurnDoesNotStarveWaiters(t *testing.T) {
 		d.now += requeueInterval
 		d.do(&SetRules{Request: d.header(0), Path: "/other", Policy: FIFO})
 	}
-	w, _ := d.e.waiting.Get(first.Waiter)
-	l, _ := d.e.locks.Get("/a")
-	require.Zero(t, l.line.waiters.Ahead(w.key))
+	w, _ := cow.Get(&d.e.waiting, first.Waiter)
+	l, _ := cow.Get(&d.e.locks, "/a")
+	require.Zero(t, queue.Ahead(&l.line.waiters, w.key))
 }
 
 func TestRoundRestart(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/queue"
 )
 
@@ -28,10 +29,10 @@ func (e *Engine) nestedInDrain(id SessionID, owner OwnerID) bool {
 	if e.federation == nil || e.federation.drain.Number == 0 {
 		return false
 	}
-	s, _ := e.sessions.Get(id)
+	s, _ := cow.Get(&e.sessions, id)
 	prefix, examined := e.federation.drain.Range.Prefix, 0
 	for _, o := range append([]Outer{{id, owner}}, s.outers()...) {
-		holder, found := e.sessions.Get(o.Session)
+		holder, found := cow.Get(&e.sessions, o.Session)
 		if !found {
 			continue
 		}
@@ -70,7 +71,7 @@ func (e *Engine) affectedByDrain(w *waiter) bool {
 			continue
 		}
 		for m := range queue.Blockers(p.mode).All() {
-			for other := range l.line.waiters.InMode(m, queue.Last) {
+			for other := range queue.InMode(&l.line.waiters, m, queue.Last) {
 				if e.needsDrainingRange(other) {
 					return true
 				}
@@ -108,7 +109,7 @@ func (e *Engine) park(w *waiter) {
 
 // reroute starts updating all waiters after the drain or the routes have changed.
 func (e *Engine) reroute() {
-	if e.waiting.Len() > 0 {
+	if cow.Len(&e.waiting) > 0 {
 		e.requeued.from(1)
 		e.requeue(requeuedAtOnce)
 	}

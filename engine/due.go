@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/internal/testprobe"
 )
 
@@ -47,7 +48,7 @@ type dueItem struct {
 func (e *Engine) fireDue() {
 	now := e.time
 	for range e.limits.DuePerEntry {
-		key, item, found := e.due.Min()
+		key, item, found := cow.Min(&e.due)
 		if !found || key.at > now || e.moves == 0 {
 			return
 		}
@@ -71,11 +72,11 @@ func (e *Engine) fireDue() {
 // NextDue returns the log time at which the engine next has work to do, either for a deadline or for
 // work deferred from an earlier entry. It returns false if nothing is pending.
 func (e *Engine) NextDue() (LogTime, bool) {
-	searches := e.recheck.next != 0 || e.pendingChecks.Len() > 0
-	if e.ending.Len() > 0 || e.acl != nil && e.acl.review.next != 0 || e.ready.Len() > 0 {
+	searches := e.recheck.next != 0 || cow.Len(&e.pendingChecks) > 0
+	if cow.Len(&e.ending) > 0 || e.acl != nil && e.acl.review.next != 0 || cow.Len(&e.ready) > 0 {
 		return e.time, true
 	}
-	key, _, found := e.due.Min()
+	key, _, found := cow.Min(&e.due)
 	due := key.at
 	if at := e.requeueDue(); e.requeued.next != 0 && (!found || at < due) {
 		due, found = at, true
@@ -86,7 +87,7 @@ func (e *Engine) NextDue() (LogTime, bool) {
 	if d := e.Draining(); d.Number != 0 && (!found || d.Until < due) {
 		due, found = d.Until, true
 	}
-	if next, _, some := e.expiries.Min(); some && (!found || next.at < due) {
+	if next, _, some := cow.Min(&e.expiries); some && (!found || next.at < due) {
 		due, found = next.at, true
 	}
 	if e.rateReceipts.Len() > 0 {

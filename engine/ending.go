@@ -2,6 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/internal/testprobe"
 )
 
@@ -20,19 +21,19 @@ func (e *Engine) endSession(s *session, ended bool) {
 		kind = EventSessionEnded
 	}
 	e.emit(Event{Kind: kind, Session: s.id, Client: s.client})
-	e.ending.Insert(0, s.id, struct{}{})
+	cow.Insert(&e.ending, 0, s.id, struct{}{})
 	e.free(s)
 }
 
 // freePending continues cleaning up ended sessions, in ID order, until the entry's budget is spent.
 func (e *Engine) freePending() {
 	for e.freeable > 0 && e.moves > 0 {
-		id, _, found := e.ending.Min()
+		id, _, found := cow.Min(&e.ending)
 		if !found {
 			return
 		}
 		testprobe.Reached(testprobe.EngineFreedInPortions)
-		s, _ := e.sessions.Get(id)
+		s, _ := cow.Get(&e.sessions, id)
 		e.free(e.touchSession(s))
 	}
 }
@@ -47,7 +48,7 @@ func (e *Engine) free(s *session) {
 	for s.waiters > 0 && e.freeable > 0 && e.moves > 0 {
 		testprobe.Reached(testprobe.EngineDiedWaiting)
 		e.freeable--
-		_, w, _ := s.own.waits.Min()
+		_, w, _ := cow.Min(&s.own.waits)
 		e.spend(movesPerEnd * e.movesOf(w))
 		e.endWait(w, reason)
 	}
@@ -64,8 +65,8 @@ func (e *Engine) free(s *session) {
 	}
 	e.freeable--
 	e.emit(Event{Kind: EventSessionGone, Session: s.id})
-	e.ending.Delete(0, s.id)
-	e.sessions.Delete(e.generation, s.id)
+	cow.Delete(&e.ending, 0, s.id)
+	cow.Delete(&e.sessions, e.generation, s.id)
 	delete(e.bySecret, s.secretHash)
 	e.keeps(s, -int(s.memory))
 	s.user.Sessions--

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"lockstep/engine/cow"
 )
 
 // searchesLong skips a slow test under -short. These tests are single-threaded, so they gain nothing
@@ -77,11 +79,11 @@ func neverHappened(happened map[string]int) (missing []string) {
 // noDeadlockStands checks that no deadlock remains where detection is on. It skips the check while
 // searches are deferred.
 func noDeadlockStands(t require.TestingT, e *Engine) {
-	if e.pendingChecks.Len() > 0 {
+	if cow.Len(&e.pendingChecks) > 0 {
 		return
 	}
-	for _, w := range e.waiting.All() {
-		if s, _ := e.sessions.Get(w.session); e.rulesOf(w.path()).Scheme != Detect || !e.fit(s, w) {
+	for _, w := range cow.All(&e.waiting) {
+		if s, _ := cow.Get(&e.sessions, w.session); e.rulesOf(w.path()).Scheme != Detect || !e.fit(s, w) {
 			continue
 		}
 		newest := true

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 )
@@ -48,12 +49,12 @@ func (st *state) Explain(path string, limit int) []Explained {
 }
 
 func (e *Engine) explainAll(path string, limit int) (all []Explained) {
-	l, found := e.locks.Get(path)
+	l, found := cow.Get(&e.locks, path)
 	if !found || l.line == nil {
 		return nil
 	}
 	ahead := 0
-	for _, w := range l.line.waiters.All() {
+	for _, w := range queue.All(&l.line.waiters) {
 		if len(all) == limit || !e.spendStep() {
 			break
 		}
@@ -74,10 +75,10 @@ func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
 		}
 		return !x.More
 	}
-	s, _ := e.sessions.Get(queued.session)
+	s, _ := cow.Get(&e.sessions, queued.session)
 	w := e.detached(queued)
 	for _, p := range w.places {
-		l, _ := e.locks.Get(p.path)
+		l, _ := cow.Get(&e.locks, p.path)
 		if w.inside > 0 {
 			if _, own := e.splitModes(l, s, w.owner); hasAlready(own, p.mode) {
 				continue
@@ -91,7 +92,7 @@ func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
 			return x
 		}
 		if first := firstAhead(l, w, e.blockersOf(l, s, w, p.mode)); first != nil {
-			info := first.info(l.path, l.line.waiters.Ahead(first.key))
+			info := first.info(l.path, queue.Ahead(&l.line.waiters, first.key))
 			if !tell(Blocker{Path: p.path, Mode: p.mode, Ahead: &info}) {
 				return x
 			}
@@ -108,7 +109,7 @@ func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
 
 // detached copies a waiter without the fields that the engine changes concurrently.
 func (e *Engine) detached(queued *waiter) *waiter {
-	s, _ := e.sessions.Get(queued.session)
+	s, _ := cow.Get(&e.sessions, queued.session)
 	w := &waiter{
 		key: queued.key, session: queued.session, owner: queued.owner,
 		convert: queued.convert, requested: queued.requested, places: queued.places,
@@ -121,7 +122,7 @@ func (e *Engine) detached(queued *waiter) *waiter {
 func (e *Engine) holding(o blocker, m Mode) Blocker {
 	holder := o.lock.listed(o.grant)
 	at := Blocker{Path: o.lock.path, Mode: m, Holder: &holder}
-	if s, lives := e.sessions.Get(holder.Session); lives {
+	if s, lives := cow.Get(&e.sessions, holder.Session); lives {
 		at.WaitsFor, at.Nested = e.awaitedBy(s, holder.Owner)
 	}
 	return at
@@ -141,7 +142,7 @@ func (e *Engine) awaitedBy(s *session, owner OwnerID) (path string, nested bool)
 // firstAhead returns the first waiter that is ahead of w in one of the given modes, or nil.
 func firstAhead(l *lock, w *waiter, modes mode.Set) (first *waiter) {
 	for as := range modes.All() {
-		for v := range l.line.waiters.InMode(as, w.key) {
+		for v := range queue.InMode(&l.line.waiters, as, w.key) {
 			if first == nil || v.key.Compare(first.key) < 0 {
 				first = v
 			}
@@ -157,7 +158,7 @@ func (e *Engine) lockDelaysBlockers(w *waiter, tell func(Blocker) bool) {
 		if l.line == nil {
 			return true
 		}
-		for _, closed := range l.line.lockDelays.All() {
+		for _, closed := range cow.All(&l.line.lockDelays) {
 			c := closed.LockDelay
 			has := c.Mode
 			if announced {
@@ -170,7 +171,7 @@ func (e *Engine) lockDelaysBlockers(w *waiter, tell func(Blocker) bool) {
 		return true
 	}
 	for _, p := range w.places {
-		if l, found := e.locks.Get(p.path); found && !at(l, p.mode, p.mode, false) {
+		if l, found := cow.Get(&e.locks, p.path); found && !at(l, p.mode, p.mode, false) {
 			return
 		}
 	}
@@ -180,7 +181,7 @@ func (e *Engine) lockDelaysBlockers(w *waiter, tell func(Blocker) bool) {
 			continue
 		}
 		searchSteps := 0
-		for path, l := range e.locks.From(want.Path + "/") {
+		for path, l := range cow.From(&e.locks, want.Path+"/") {
 			searchSteps++
 			if searchSteps > maxLocksExamined || !lockpath.Contains(want.Path, path) || !at(l, 0, want.Mode, true) {
 				break

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"lockstep/engine/cow"
 )
 
 // Explain reports at least one blocker for every waiter, and every reported blocker exists.
@@ -18,7 +20,7 @@ func TestProp_EveryWaitIsExplained(t *testing.T) {
 		c := newRandomOwners(t, rng, []Scheme{Timeout, Detect, WoundWait}[seed%3])
 		for range 60 {
 			c.apply(c.draw(rng))
-			for path := range c.e.locks.All() {
+			for path := range cow.All(&c.e.locks) {
 				for _, x := range c.e.Explain(path, 100) {
 					told++
 					require.NotEmpty(t, x.By, "seed %d: waiter %d waits for %s, and for no reason", seed, x.Waiter.ID, path)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
 )
 
@@ -53,13 +54,13 @@ func (e *Engine) prolong(s *session, l *lock, g *grant, hold time.Duration) (*lo
 func (e *Engine) moveEnd(s *session, l *lock, g *grant, until LogTime) (*lock, *grant) {
 	l = e.touchLock(l)
 	if g.terms().until != 0 {
-		e.due.Delete(0, dueKey{g.terms().until, g.since()})
+		cow.Delete(&e.due, 0, dueKey{g.terms().until, g.since()})
 	}
 	g = l.holders.change(e.generation, g.token, func(g *grant) {
 		g.amend(func(t *terms) { t.until = until })
 	})
 	if until != 0 {
-		e.due.Insert(0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
+		cow.Insert(&e.due, 0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
 	}
 	s.grantsChanged = e.emit(Event{
 		Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: until, Client: s.client,

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
+	"lockstep/engine/queue"
 )
 
 // FilteredView is a View that hides everything a principal is not allowed to read. Nodes serve all
@@ -65,7 +67,7 @@ func (s *FilteredView) readable(prefix, from string) iter.Seq2[string, *lock] {
 	}
 	return func(yield func(string, *lock) bool) {
 		for _, span := range s.of.Readable(prefix) {
-			for path, l := range s.view.locks.From(max(span.From, from)) {
+			for path, l := range cow.From(&s.view.locks, max(span.From, from)) {
 				if path >= span.To {
 					break
 				}
@@ -137,7 +139,7 @@ func (s *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
 	}
 	return func(yield func(SessionInfo) bool) {
 		var seen map[SessionID]usage
-		for id, record := range s.view.sessions.From(after) {
+		for id, record := range cow.From(&s.view.sessions, after) {
 			if id == after {
 				continue
 			}
@@ -152,7 +154,7 @@ func (s *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
 func (s *FilteredView) SessionsAt(ids []SessionID) (all []SessionInfo) {
 	var seen map[SessionID]usage
 	for _, id := range ids {
-		if record, found := s.view.sessions.Get(id); found {
+		if record, found := cow.Get(&s.view.sessions, id); found {
 			if info, visible := s.session(record, &seen); visible {
 				all = append(all, info)
 			}
@@ -166,19 +168,19 @@ func (s *FilteredView) IsLease(id SessionID) bool {
 	if s.view.leases == 0 {
 		return false
 	}
-	record, found := s.view.sessions.Get(id)
+	record, found := cow.Get(&s.view.sessions, id)
 	return found && record.lease != nil
 }
 
 // LeaseEnd returns a lease's expiry time, or 0 if it has no TTL or is still waiting. The caller must
 // ensure that id is visible to the principal.
 func (s *FilteredView) LeaseEnd(id SessionID) LogTime {
-	record, found := s.view.sessions.Get(id)
+	record, found := cow.Get(&s.view.sessions, id)
 	if !found || record.grants == 0 {
 		return 0
 	}
 	token, path := record.firstGrant() // all grants in a lease expire together
-	l, _ := s.view.locks.Get(path)
+	l, _ := cow.Get(&s.view.locks, path)
 	g, _ := l.holders.get(token)
 	return g.terms().until
 }
@@ -201,7 +203,7 @@ func (s *FilteredView) usageOf(record *session, seen *map[SessionID]usage) (u us
 			u.grants++
 		}
 	}
-	for _, w := range record.own.waits.All() {
+	for _, w := range cow.All(&record.own.waits) {
 		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return s.Reads(r.Path) }) {
 			u.waiters++
 		}
@@ -221,7 +223,7 @@ func (s *FilteredView) usages() map[SessionID]usage {
 		if l.line == nil {
 			continue
 		}
-		for _, w := range l.line.waiters.All() {
+		for _, w := range queue.All(&l.line.waiters) {
 			if s.first(w) == path {
 				u := seen[w.session]
 				u.waiters++

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // reads is a naive reference implementation of the read permission check.
@@ -102,7 +103,7 @@ func compareFilteredView(t *rapid.T, view *View, list authz.List, principal stri
 	}
 	require.Equal(t, sessions, shown)
 	counted := filtered.usages()
-	for id, record := range view.sessions.All() {
+	for id, record := range cow.All(&view.sessions) {
 		require.Equal(t, counted[id], filtered.usageOf(record, new(map[SessionID]usage)), "session %d", id)
 	}
 	listedRules := maps.Collect(filtered.AllRules())

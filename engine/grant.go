@@ -2,8 +2,10 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
+	"lockstep/engine/queue"
 	"lockstep/internal/testprobe"
 )
 
@@ -135,7 +137,7 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 	e.charge(u, shareOf(l.path), g.memory())
 	e.grants++
 	if g.terms().until != 0 {
-		e.due.Insert(0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
+		cow.Insert(&e.due, 0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
 	}
 }
 
@@ -153,7 +155,7 @@ func (e *Engine) dropGrant(s *session, l *lock, g *grant) (u *user) {
 	e.grants--
 	e.interruptRun(g.token)
 	if g.terms().until != 0 {
-		e.due.Delete(0, dueKey{g.terms().until, g.since()})
+		cow.Delete(&e.due, 0, dueKey{g.terms().until, g.since()})
 	}
 	return u
 }
@@ -209,7 +211,7 @@ func (e *Engine) holderOf(g *grant) *session {
 	if g.session == 0 {
 		return nil
 	}
-	s, _ := e.sessions.Get(g.session)
+	s, _ := cow.Get(&e.sessions, g.session)
 	return e.touchSession(s)
 }
 
@@ -218,7 +220,7 @@ func (e *Engine) dropConversion(s *session, g *grant, reason EndReason) {
 	if s == nil {
 		return
 	}
-	if w, asks := s.own.asking.Get(g.owner); asks && w.convert == g.token {
+	if w, asks := cow.Get(&s.own.asking, g.owner); asks && w.convert == g.token {
 		testprobe.Reached(testprobe.EngineConversionLostItsGrant)
 		e.loseWait(w, reason)
 	}
@@ -247,7 +249,7 @@ func (e *Engine) close(l *lock, g *grant, maker *user) {
 	if l.line == nil {
 		l.line = newLine()
 	}
-	l.line.lockDelays.Insert(e.generation, c.since, c)
+	cow.Insert(&l.line.lockDelays, e.generation, c.since, c)
 	l.line.delaySum += c.fingerprint()
 	e.addLeftover(Leftover{l.path, LeftoverDelay, c.Token}, maker)
 	e.indexLockDelay(l, &c)
@@ -255,20 +257,20 @@ func (e *Engine) close(l *lock, g *grant, maker *user) {
 
 func (e *Engine) indexLockDelay(l *lock, c *lockDelay) {
 	e.charge(e.creatorOf(Leftover{l.path, LeftoverDelay, c.Token}), shareOf(l.path), lockEntryBytes)
-	e.due.Insert(0, dueKey{c.Until, c.since}, dueItem{kind: dueLockDelay, path: l.path, token: c.Token})
+	cow.Insert(&e.due, 0, dueKey{c.Until, c.since}, dueItem{kind: dueLockDelay, path: l.path, token: c.Token})
 }
 
 // reopen ends a lock delay.
 func (e *Engine) reopen(path string, since Position) {
 	l, _ := e.findLock(path)
 	l = e.touchLock(l)
-	c, _ := l.line.lockDelays.Get(since)
-	l.line.lockDelays.Delete(e.generation, since)
+	c, _ := cow.Get(&l.line.lockDelays, since)
+	cow.Delete(&l.line.lockDelays, e.generation, since)
 	l.line.delaySum -= c.fingerprint()
-	if l.line.waiters.Len() > 0 {
+	if queue.Len(&l.line.waiters) > 0 {
 		testprobe.Reached(testprobe.EngineReopenedForWaiters)
 	}
-	e.due.Delete(0, dueKey{c.Until, c.since})
+	cow.Delete(&e.due, 0, dueKey{c.Until, c.since})
 	e.charge(e.removeLeftover(Leftover{path, LeftoverDelay, c.Token}), -shareOf(path), -lockEntryBytes)
 	e.emit(Event{Kind: EventReopened, Path: path, Mode: c.Mode, Permits: c.Permits, Token: c.Token})
 	l.part(c.Mode, c.Permits)

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 )
@@ -148,7 +149,7 @@ func (g *graph) link(way edge) {
 // follow adds a request's outgoing edges.
 func (g *graph) follow(i int32) {
 	w := g.nodes[i].waiter
-	s, _ := g.sessions.Get(w.session)
+	s, _ := cow.Get(&g.sessions, w.session)
 	for _, p := range w.places {
 		if !g.spendStep() {
 			return
@@ -226,9 +227,9 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 	records := l.holders.len()
 	if announced {
 		from, to := lockpath.DescendantRange(l.path)
-		records += g.locks.Rank(to) - g.locks.Rank(from)
+		records += cow.Rank(&g.locks, to) - cow.Rank(&g.locks, from)
 	}
-	if records > stepsPerCarrier*g.carriers.Len() {
+	if records > stepsPerCarrier*cow.Len(&g.carriers) {
 		g.carrying(l, m, announced, yield)
 		return
 	}
@@ -246,7 +247,7 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 	}
 	holders(l, func(m Mode) Mode { return m })
 	if announced {
-		for path, below := range g.locks.From(l.path + "/") {
+		for path, below := range cow.From(&g.locks, l.path+"/") {
 			if !lockpath.Contains(l.path, path) || !g.spendStep() {
 				return
 			}
@@ -263,13 +264,13 @@ const stepsPerCarrier = 4
 func (g *graph) carrying(l *lock, m Mode, announced bool, yield func(to int32, has *grant)) {
 	met := map[Outer]bool{}
 	meet := func(o Outer) {
-		if g.inner.Len() > 0 {
+		if cow.Len(&g.inner) > 0 {
 			if met[o] || !g.spendStep() {
 				return
 			}
 			met[o] = true
 		}
-		if s, lives := g.sessions.Get(o.Session); lives {
+		if s, lives := cow.Get(&g.sessions, o.Session); lives {
 			if has := g.counted(l, m, announced, s, o.Owner); has != nil {
 				if to, waits := g.unfinished(o); waits {
 					yield(to, has)
@@ -277,11 +278,11 @@ func (g *graph) carrying(l *lock, m Mode, announced bool, yield func(to int32, h
 			}
 		}
 	}
-	for _, v := range g.carriers.All() {
+	for _, v := range cow.All(&g.carriers) {
 		if !g.spendStep() {
 			return
 		}
-		s, _ := g.sessions.Get(v.session)
+		s, _ := cow.Get(&g.sessions, v.session)
 		if !g.fit(s, v) {
 			continue
 		}
@@ -347,7 +348,7 @@ func (g *graph) specialAhead(l *lock, m Mode, v *waiter) (last int32) {
 		if !isNew || !g.spendStep() {
 			break
 		}
-		if s, _ := g.sessions.Get(v.session); g.fit(s, v) {
+		if s, _ := cow.Get(&g.sessions, v.session); g.fit(s, v) {
 			g.link(edge{from: n, to: g.request(v), blocks: true})
 		}
 		behind = n
@@ -369,7 +370,7 @@ func (g *graph) plainAhead(i int32, l *lock, m, as Mode) {
 	covered := w.inside == 0 && queue.Blockers(as)&^queue.Blockers(m) == 0
 	more := 2
 	add := func(v *waiter) {
-		if s, _ := g.sessions.Get(v.session); g.fit(s, v) {
+		if s, _ := cow.Get(&g.sessions, v.session); g.fit(s, v) {
 			g.link(edge{from: i, to: g.request(v), blocks: true})
 			more--
 		}
@@ -401,7 +402,7 @@ func (g *graph) plainAhead(i int32, l *lock, m, as Mode) {
 // none. It caches the result for every special waiter that it skips, which keeps the search linear.
 func (g *graph) plainBefore(l *lock, m Mode, key queue.Key) (plain *waiter) {
 	var skipped []groupKey
-	for k, v, found := l.line.waiters.Before(m, key); found && g.spendStep(); k, v, found = l.line.waiters.Before(m, k) {
+	for k, v, found := queue.Before(&l.line.waiters, m, key); found && g.spendStep(); k, v, found = queue.Before(&l.line.waiters, m, k) {
 		if v.plainAt(l.path) {
 			plain = v
 			break

@@ -48,7 +48,7 @@ func (h *holders) len() int {
 	if h.tree == nil {
 		return 0
 	}
-	return h.tree.Len()
+	return cow.Len(&h.tree.Tree)
 }
 
 // get looks up a grant by token. The result is read-only. Use change to modify it.
@@ -59,7 +59,7 @@ func (h *holders) get(t Token) (*grant, bool) {
 	if h.tree == nil {
 		return nil, false
 	}
-	return h.tree.Get(t)
+	return cow.Get(&h.tree.Tree, t)
 }
 
 // all yields the grants in token order. The caller must not modify them.
@@ -72,7 +72,7 @@ func (h *holders) all() iter.Seq[*grant] {
 		if h.tree == nil {
 			return
 		}
-		for _, g := range h.tree.All() {
+		for _, g := range cow.All(&h.tree.Tree) {
 			if !yield(g) {
 				return
 			}
@@ -87,10 +87,10 @@ func (h *holders) change(generation uint64, t Token, edit func(*grant)) *grant {
 		edit(&h.only)
 		return &h.only
 	}
-	old, _ := h.tree.Get(t)
+	old, _ := cow.Get(&h.tree.Tree, t)
 	g := new(*old)
 	edit(g)
-	h.tree.Replace(generation, t, g)
+	cow.Replace(&h.tree.Tree, generation, t, g)
 	h.tree.sum += g.fingerprint() - old.fingerprint()
 	return g
 }
@@ -104,11 +104,11 @@ func (h *holders) add(generation uint64, g grant) {
 	if h.only.token != 0 {
 		first := h.only
 		h.tree = &grantTree{cow.New[Token, *grant](cmp.Compare[Token]), h.sum()}
-		h.tree.Insert(generation, first.token, &first)
+		cow.Insert(&h.tree.Tree, generation, first.token, &first)
 		h.only = grant{}
 	}
 	another := g // copy so that g does not escape to the heap on the fast path
-	h.tree.Insert(generation, g.token, &another)
+	cow.Insert(&h.tree.Tree, generation, g.token, &another)
 	h.tree.sum += another.fingerprint()
 }
 
@@ -118,7 +118,7 @@ func (h *holders) remove(generation uint64, t Token) {
 		h.only = grant{}
 		return
 	}
-	g, _ := h.tree.Get(t)
+	g, _ := cow.Get(&h.tree.Tree, t)
 	h.tree.sum -= g.fingerprint()
-	h.tree.Delete(generation, t)
+	cow.Delete(&h.tree.Tree, generation, t)
 }

@@ -34,13 +34,13 @@ func (s *session) addGrant(l *lock, g *grant) {
 		s.growing().insert(s.generation, key, g.token)
 	}
 	if g.terms().revocation != 0 {
-		s.growing().revocations.Insert(s.generation, g.terms().revocation, g.token)
+		cow.Insert(&s.growing().revocations, s.generation, g.terms().revocation, g.token)
 	}
 }
 
 func (p *sessionIndex) insert(generation uint64, key ownKey, token Token) {
-	p.byToken.Insert(generation, token, key.path)
-	p.byOwner.Insert(generation, key, token)
+	cow.Insert(&p.byToken, generation, token, key.path)
+	cow.Insert(&p.byOwner, generation, key, token)
 }
 
 // removeGrant undoes addGrant.
@@ -49,10 +49,10 @@ func (s *session) removeGrant(l *lock, g *grant) {
 		s.inlineToken = 0
 		return
 	}
-	s.own.byToken.Delete(s.generation, g.token)
-	s.own.byOwner.Delete(s.generation, ownKey{g.owner, mode.Intent(g.mode), l.path})
+	cow.Delete(&s.own.byToken, s.generation, g.token)
+	cow.Delete(&s.own.byOwner, s.generation, ownKey{g.owner, mode.Intent(g.mode), l.path})
 	if g.terms().revocation != 0 {
-		s.own.revocations.Delete(s.generation, g.terms().revocation)
+		cow.Delete(&s.own.revocations, s.generation, g.terms().revocation)
 	}
 }
 
@@ -62,7 +62,7 @@ func (s *session) inlineKey() ownKey { return ownKey{leaseOwner, s.inlineIntent,
 func (s *session) grantsFrom(first Token) iter.Seq2[Token, string] {
 	return func(yield func(Token, string) bool) {
 		if s.inlineToken == 0 {
-			s.own.byToken.From(first)(yield)
+			cow.From(&s.own.byToken, first)(yield)
 		} else if s.inlineToken >= first {
 			yield(s.inlineToken, s.lease.path)
 		}
@@ -73,7 +73,7 @@ func (s *session) grantsFrom(first Token) iter.Seq2[Token, string] {
 func (s *session) ownedFrom(first ownKey) iter.Seq2[ownKey, Token] {
 	return func(yield func(ownKey, Token) bool) {
 		if s.inlineToken == 0 {
-			s.own.byOwner.From(first)(yield)
+			cow.From(&s.own.byOwner, first)(yield)
 		} else if s.inlineKey().compare(first) >= 0 {
 			yield(s.inlineKey(), s.inlineToken)
 		}
@@ -93,7 +93,7 @@ func (s *session) grantPath(token Token) (string, bool) {
 	if s.inlineToken != 0 && s.inlineToken == token {
 		return s.lease.path, true
 	}
-	return s.own.byToken.Get(token)
+	return cow.Get(&s.own.byToken, token)
 }
 
 // ownKey orders grants by owner, intent and path, which supports both point lookups and subtree counts.
@@ -148,10 +148,10 @@ func (s *session) holds(owner OwnerID, path string) (Token, bool) {
 	if s.inlineToken != 0 && owner == leaseOwner && path == s.lease.path {
 		return s.inlineToken, true
 	}
-	if token, held := s.own.byOwner.Get(ownKey{owner, IntentExclusive, path}); held {
+	if token, held := cow.Get(&s.own.byOwner, ownKey{owner, IntentExclusive, path}); held {
 		return token, true
 	}
-	return s.own.byOwner.Get(ownKey{owner, IntentShared, path})
+	return cow.Get(&s.own.byOwner, ownKey{owner, IntentShared, path})
 }
 
 // asks reports whether an owner has a waiting request.
@@ -159,7 +159,7 @@ func (s *session) asks(owner OwnerID) bool {
 	if s.waiters == 0 {
 		return false
 	}
-	_, asks := s.own.asking.Get(owner)
+	_, asks := cow.Get(&s.own.asking, owner)
 	return asks
 }
 
@@ -170,7 +170,7 @@ func (s *session) holdsBehind(owner OwnerID, path string) bool {
 	}
 	for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
 		_, end := lockpath.DescendantRange(lockpath.Namespace(path))
-		k, _, found := s.own.byOwner.Before(ownKey{owner, intent, end})
+		k, _, found := cow.Before(&s.own.byOwner, ownKey{owner, intent, end})
 		if found && k.owner == owner && k.intent == intent && k.path > path && lockpath.Namespace(k.path) == lockpath.Namespace(path) {
 			return true
 		}
@@ -202,5 +202,5 @@ func (s *session) below(owner OwnerID, intent Mode, path string) uint32 {
 	if s.inlineToken != 0 && s.inlineKey().compare(from) >= 0 && s.inlineKey().compare(to) < 0 {
 		return 1
 	}
-	return uint32(s.own.byOwner.Rank(to) - s.own.byOwner.Rank(from))
+	return uint32(cow.Rank(&s.own.byOwner, to) - cow.Rank(&s.own.byOwner, from))
 }

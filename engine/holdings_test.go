@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"lockstep/engine/cow"
 )
 
 func TestInlineGrantMatchesTheTrees(t *testing.T) {
@@ -35,7 +37,7 @@ func TestInlineGrantMatchesTheTrees(t *testing.T) {
 		require.Same(t, &emptySessionIndex, s.own)
 		require.Same(t, &noClientState, s.clientState)
 		inline := lookups(s)
-		require.Equal(t, 1, s.growing().byToken.Len())
+		require.Equal(t, 1, cow.Len(&s.growing().byToken))
 		require.Equal(t, lookups(s), inline)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+
+	"lockstep/engine/cow"
 )
 
 // invariant is a named rule that every reachable state satisfies. The specification and the
@@ -73,13 +75,14 @@ func (e *Engine) CheckInvariants() error { return e.checkAll(invariants) }
 // checkAll checks all invariants in a single pass over the records, because a large state does not fit
 // in the CPU caches.
 func (e *Engine) checkAll(list []invariant) error {
-	if l, err := checkEach(e, e.locks.All(), list, func(inv invariant) func(*Engine, *lock) error { return inv.lock }); err != nil {
+	if l, err := checkEach(e, cow.All(&e.locks), list, func(inv invariant) func(*Engine, *lock) error { return inv.lock }); err != nil {
 		return fmt.Errorf("%w (lock %q)", err, l.path)
 	}
-	if w, err := checkEach(e, e.waiting.All(), list, func(inv invariant) func(*Engine, *waiter) error { return inv.waiter }); err != nil {
+	if w, err := checkEach(e, cow.All(&e.waiting), list, func(inv invariant) func(*Engine, *waiter) error { return inv.waiter }); err != nil {
 		return fmt.Errorf("%w (waiter %d for %q)", err, w.id, w.path())
 	}
-	if s, err := checkEach(e, e.sessions.All(), list, func(inv invariant) func(*Engine, *session) error { return inv.session }); err != nil {
+	sessionCheck := func(inv invariant) func(*Engine, *session) error { return inv.session }
+	if s, err := checkEach(e, cow.All(&e.sessions), list, sessionCheck); err != nil {
 		return fmt.Errorf("%w (session %d)", err, s.id)
 	}
 	for _, inv := range list {
@@ -109,8 +112,8 @@ func checkEach[K, R any](e *Engine, records iter.Seq2[K, *R], list []invariant, 
 func violated(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
 func wholeWithinLimits(e *Engine) error {
-	if e.sessions.Len()-e.leases > int(e.limits.Sessions) || e.locks.Len() > int(e.limits.Locks) {
-		return violated("%d sessions, %d locks", e.sessions.Len(), e.locks.Len())
+	if cow.Len(&e.sessions)-e.leases > int(e.limits.Sessions) || cow.Len(&e.locks) > int(e.limits.Locks) {
+		return violated("%d sessions, %d locks", cow.Len(&e.sessions), cow.Len(&e.locks))
 	}
 	return nil
 }

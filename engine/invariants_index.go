@@ -2,6 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/mode"
 )
@@ -10,7 +11,7 @@ import (
 // including intents from descendants.
 func modesCounted(e *Engine) error {
 	announced, wanted := e.announcedModes(), map[string]int{}
-	for _, w := range e.waiting.All() {
+	for _, w := range cow.All(&e.waiting) {
 		for _, p := range w.places {
 			if w.wanted(p.path) != nil {
 				wanted[p.path]++
@@ -23,7 +24,7 @@ func modesCounted(e *Engine) error {
 		kept    uint32
 		wanted  int
 	}
-	for path, l := range e.locks.All() {
+	for path, l := range cow.All(&e.locks) {
 		stored := counts{granted: l.granted, taken: l.taken, kept: l.kept}
 		actual := counts{granted: announced[path], wanted: wanted[path]}
 		for g := range l.holders.all() {
@@ -35,7 +36,7 @@ func modesCounted(e *Engine) error {
 		}
 		if l.line != nil {
 			stored.wanted = l.line.wanted
-			for _, c := range l.line.lockDelays.All() {
+			for _, c := range cow.All(&l.line.lockDelays) {
 				actual.granted.Add(c.Mode)
 				actual.taken += c.Permits
 			}
@@ -53,7 +54,7 @@ func modesCounted(e *Engine) error {
 // announcedModes counts, for each path, the intents of the grants and lock delays below it.
 func (e *Engine) announcedModes() map[string]mode.Counts {
 	announced := map[string]mode.Counts{}
-	for path, l := range e.locks.All() {
+	for path, l := range cow.All(&e.locks) {
 		if !e.rulesOf(path).Hierarchy {
 			continue
 		}
@@ -74,7 +75,7 @@ func deadlinesIndexed(e *Engine, l *lock) error {
 		if g.terms().until == 0 {
 			continue
 		}
-		item, found := e.due.Get(dueKey{g.terms().until, g.since()})
+		item, found := cow.Get(&e.due, dueKey{g.terms().until, g.since()})
 		if !found || item.kind != dueHold || item.token != g.token || item.path != l.path {
 			return violated("the hold of token %d is not indexed", g.token)
 		}
@@ -82,8 +83,8 @@ func deadlinesIndexed(e *Engine, l *lock) error {
 	if l.line == nil {
 		return nil
 	}
-	for _, c := range l.line.lockDelays.All() {
-		if item, found := e.due.Get(dueKey{c.Until, c.since}); !found || item.kind != dueLockDelay || item.token != c.Token {
+	for _, c := range cow.All(&l.line.lockDelays) {
+		if item, found := cow.Get(&e.due, dueKey{c.Until, c.since}); !found || item.kind != dueLockDelay || item.token != c.Token {
 			return violated("the lock delay of token %d is not indexed", c.Token)
 		}
 	}
@@ -100,25 +101,25 @@ func (l *lock) deadlines() int {
 	if l.line == nil {
 		return n
 	}
-	return n + l.line.lockDelays.Len()
+	return n + cow.Len(&l.line.lockDelays)
 }
 
 // indexesMatchTheState checks that the indexes match what Restore would build.
 func indexesMatchTheState(e *Engine) error {
 	var grants, waiters uint64
 	deadlines, ending := 0, 0
-	for _, l := range e.locks.All() {
+	for _, l := range cow.All(&e.locks) {
 		grants += uint64(l.holders.len())
 		deadlines += l.deadlines()
 	}
-	for _, w := range e.waiting.All() {
+	for _, w := range cow.All(&e.waiting) {
 		waiters++
 		if w.deadline != 0 {
 			deadlines++
 		}
 	}
 	keys := 0
-	for _, s := range e.sessions.All() {
+	for _, s := range cow.All(&e.sessions) {
 		if s.state == SessionExpired {
 			ending++
 		}
@@ -131,11 +132,11 @@ func indexesMatchTheState(e *Engine) error {
 			return violated("session %d is missing from the secret index", s.id)
 		}
 	}
-	if grants != e.grants || waiters != e.waiters || deadlines != e.due.Len() ||
-		ending != e.ending.Len() || len(e.bySecret)+e.leases != e.sessions.Len() || len(e.leaseBySecret)+keys != e.leases {
+	if grants != e.grants || waiters != e.waiters || deadlines != cow.Len(&e.due) ||
+		ending != cow.Len(&e.ending) || len(e.bySecret)+e.leases != cow.Len(&e.sessions) || len(e.leaseBySecret)+keys != e.leases {
 		return violated("grants %d/%d, waiters %d/%d, deadlines %d/%d, ending sessions %d/%d, secrets %d/%d",
-			grants, e.grants, waiters, e.waiters, deadlines, e.due.Len(),
-			ending, e.ending.Len(), e.sessions.Len(), len(e.bySecret))
+			grants, e.grants, waiters, e.waiters, deadlines, cow.Len(&e.due),
+			ending, cow.Len(&e.ending), cow.Len(&e.sessions), len(e.bySecret))
 	}
 	return nil
 }
@@ -145,27 +146,27 @@ func digestIsTheSum(e *Engine) error {
 	var buf []byte
 	buf = appendHeader(buf[:0], &e.state)
 	sum := fingerprint.Of(seedHeader, buf)
-	for _, s := range e.sessions.All() {
+	for _, s := range cow.All(&e.sessions) {
 		buf = appendSession(buf[:0], s)
 		sum += fingerprint.Of(seedSession, buf)
 	}
-	for _, l := range e.locks.All() {
+	for _, l := range cow.All(&e.locks) {
 		sum += lockFingerprint(&buf, l, l.recomputeHoldingsSum())
 	}
-	for _, w := range e.waiting.All() {
+	for _, w := range cow.All(&e.waiting) {
 		buf = appendWaiter(buf[:0], w)
 		sum += fingerprint.Of(seedWaiter, buf)
 	}
-	for l, principal := range e.left.All() {
+	for l, principal := range cow.All(&e.left) {
 		sum += fingerprint.Of(seedLeft, appendLeftover(buf[:0], l, principal))
 	}
-	for d, r := range e.pendingChecks.All() {
+	for d, r := range cow.All(&e.pendingChecks) {
 		sum += fingerprint.Of(seedPendingCheck, appendPendingCheck(buf[:0], d, r))
 	}
 	for _, r := range e.receipts.All() {
 		sum += e.receiptSum(r)
 	}
-	for _, r := range e.records.All() {
+	for _, r := range cow.All(&e.records) {
 		sum += fingerprint.Of(seedKeyed, writer(buf[:0]).keyedRecord(r).data)
 	}
 	for _, r := range e.rateReceipts.All() {
@@ -185,7 +186,7 @@ func (l *lock) recomputeHoldingsSum() (sum uint64) {
 		sum += g.fingerprint()
 	}
 	if l.line != nil {
-		for _, c := range l.line.lockDelays.All() {
+		for _, c := range cow.All(&l.line.lockDelays) {
 			sum += c.fingerprint()
 		}
 	}

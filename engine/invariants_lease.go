@@ -1,5 +1,7 @@
 package engine
 
+import "lockstep/engine/cow"
+
 // leasesWellFormed checks that a lease is either waiting or held, that its grants expire together, and
 // that a waiting lease has a deadline for its next retry.
 func leasesWellFormed(e *Engine, s *session) error {
@@ -16,14 +18,14 @@ func leasesWellFormed(e *Engine, s *session) error {
 		return violated("invalid adopted lease; key: %t, hold %v, to be claimed by %d", s.isKey(), s.ttl, s.lease.claimBy)
 	}
 	if s.lease.claimBy != 0 {
-		if item, _ := e.due.Get(s.claimKey()); item.kind != dueClaim {
+		if item, _ := cow.Get(&e.due, s.claimKey()); item.kind != dueClaim {
 			return violated("the claim by %d is not indexed", s.lease.claimBy)
 		}
 	}
 	if s.grants > 0 && s.lost == 0 && !s.holdsAny(leaseOwner, s.lease.path) {
 		return violated("intact lease does not hold %q", s.lease.path)
 	}
-	for _, w := range s.own.waits.All() {
+	for _, w := range cow.All(&s.own.waits) {
 		if w.owner != leaseOwner || w.persistent || w.hold != s.ttl || w.wanted(s.lease.path) == nil {
 			return violated("owner %d is waiting to hold %q for %v; the lease is for %q and %v", w.owner, w.path(), w.hold, s.lease.path, s.ttl)
 		}

@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
+	"lockstep/engine/queue"
 )
 
 // holdersCompatible checks that a lock's grants and lock delays do not conflict with each other or
@@ -82,7 +84,7 @@ func (l *lock) holdings(yield func(grantOrDelay) bool) {
 	if l.line == nil {
 		return
 	}
-	for _, c := range l.line.lockDelays.All() {
+	for _, c := range cow.All(&l.line.lockDelays) {
 		if !yield(grantOrDelay{mode: c.Mode, token: c.Token, since: c.since}) {
 			return
 		}
@@ -160,7 +162,7 @@ func noOvertaking(e *Engine, l *lock) error {
 		if g.terms().first != 0 || r.Hierarchy && (g.mode == IntentShared || g.mode == IntentExclusive) {
 			continue
 		}
-		for _, w := range l.line.waiters.All() {
+		for _, w := range queue.All(&l.line.waiters) {
 			if _, policy := e.orderOf(w); w.convert != 0 || policy != FIFO || w.since.Compare(e.reordered) < 0 {
 				continue
 			}
@@ -187,7 +189,7 @@ func conversionsOfHolders(_ *Engine, l *lock) error {
 	if l.line == nil {
 		return nil
 	}
-	for _, w := range l.line.ranks.conversions.All() {
+	for _, w := range cow.All(&l.line.ranks.conversions) {
 		g, found := l.holders.get(w.convert)
 		if !found || g.session != w.session || g.owner != w.owner || g.mode != w.from || mode.Covers(g.mode, w.mode()) {
 			return violated("conversion %d from %v to %v of token %d: grant is missing or mismatched", w.id, w.from, w.mode(), w.convert)
@@ -223,7 +225,7 @@ func locksOfTheLiving(e *Engine, l *lock) error {
 
 // checkHolder validates a grant against its session, and returns the session if it has one.
 func (e *Engine) checkHolder(g *grant) (*session, error) {
-	s, found := e.sessions.Get(g.session)
+	s, found := cow.Get(&e.sessions, g.session)
 	switch t := g.terms(); {
 	case found != (g.session != 0):
 		return nil, violated("token %d: session %d", g.token, g.session)
@@ -248,7 +250,7 @@ func lockNotFromTheFuture(e *Engine, l *lock) error {
 	if l.line == nil {
 		return nil
 	}
-	for _, c := range l.line.lockDelays.All() {
+	for _, c := range cow.All(&l.line.lockDelays) {
 		if c.since.Index > e.index || c.Token > e.lastToken || c.Until == 0 {
 			return violated("lock delay of token %d of %v until %d", c.Token, c.since, c.Until)
 		}

@@ -1,9 +1,11 @@
 package engine
 
+import "lockstep/engine/cow"
+
 // recordsWellFormed checks that keyed records are valid, indexed, counted and within limits.
 func recordsWellFormed(e *Engine) error {
 	var expiring, waiters int
-	for key, r := range e.records.All() {
+	for key, r := range cow.All(&e.records) {
 		if what := e.checkStoredRecord(r); what != "" {
 			return violated("%v: %s", key, what)
 		}
@@ -12,8 +14,8 @@ func recordsWellFormed(e *Engine) error {
 		}
 		waiters += len(r.waiters)
 	}
-	if expiring != e.expiries.Len() || waiters != e.rateWaiters {
-		return violated("%d records expire, %d indexed; %d waiters, %d counted", expiring, e.expiries.Len(), waiters, e.rateWaiters)
+	if expiring != cow.Len(&e.expiries) || waiters != e.rateWaiters {
+		return violated("%d records expire, %d indexed; %d waiters, %d counted", expiring, cow.Len(&e.expiries), waiters, e.rateWaiters)
 	}
 	if limiters, runs := e.recordTotals(); uint64(limiters) > e.limits.Limiters() || uint64(runs) > e.limits.Runs() {
 		return violated("%d limiters, %d run records", limiters, runs)
@@ -22,7 +24,7 @@ func recordsWellFormed(e *Engine) error {
 }
 
 func (e *Engine) checkStoredRecord(r *keyedRecord) string {
-	_, indexed := e.expiries.Get(expiryKey{r.expires, r.key})
+	_, indexed := cow.Get(&e.expiries, expiryKey{r.expires, r.key})
 	switch {
 	case indexed != (r.expires != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunning()):
 		return "wrong expiry"
@@ -41,12 +43,12 @@ func (e *Engine) checkStoredRecord(r *keyedRecord) string {
 // runsHoldTheirLock checks that each active run has its own exclusive grant, so that a job's runs never overlap.
 func runsHoldTheirLock(e *Engine) error {
 	running := 0
-	for key, r := range e.records.All() {
+	for key, r := range cow.All(&e.records) {
 		if !r.isRunning() {
 			continue
 		}
 		running++
-		l, found := e.locks.Get(key.Path)
+		l, found := cow.Get(&e.locks, key.Path)
 		if !found {
 			return violated("%v is running without a lock", key)
 		}

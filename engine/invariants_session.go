@@ -1,15 +1,16 @@
 package engine
 
 import (
+	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
 )
 
 // sessionsOwnWhatTheyHold checks that a session's indexes match the lock records.
 func sessionsOwnWhatTheyHold(e *Engine, s *session) error {
 	inline := int(min(s.inlineToken, 1))
-	if int(s.grants) != inline+s.own.byToken.Len() || int(s.waiters) != s.own.waits.Len() {
+	if int(s.grants) != inline+cow.Len(&s.own.byToken) || int(s.waiters) != cow.Len(&s.own.waits) {
 		return violated("%d grants and %d waiters, indexed %d and %d",
-			s.grants, s.waiters, inline+s.own.byToken.Len(), s.own.waits.Len())
+			s.grants, s.waiters, inline+cow.Len(&s.own.byToken), cow.Len(&s.own.waits))
 	}
 	for token, path := range s.grantsFrom(0) {
 		l, found := e.findLock(path)
@@ -25,22 +26,22 @@ func sessionsOwnWhatTheyHold(e *Engine, s *session) error {
 		}
 	}
 	wanted := 0
-	for id, w := range s.own.waits.All() {
-		if queued, found := e.waiting.Get(id); !found || queued != w || w.session != s.id {
+	for id, w := range cow.All(&s.own.waits) {
+		if queued, found := cow.Get(&e.waiting, id); !found || queued != w || w.session != s.id {
 			return violated("waiter %d is not queued for %q", id, w.path())
 		}
-		if asks, found := s.own.asking.Get(w.owner); !found || asks != w {
+		if asks, found := cow.Get(&s.own.asking, w.owner); !found || asks != w {
 			return violated("owner %d is not indexed as waiting for %q", w.owner, w.path())
 		}
-		if asked, found := s.own.asked.Get(w.sequence); !found || asked != w {
+		if asked, found := cow.Get(&s.own.asked, w.sequence); !found || asked != w {
 			return violated("waiter %d is not indexed under sequence %d", w.id, w.sequence)
 		}
 		wanted += len(w.requested)
 	}
-	if s.own.asking.Len() != int(s.waiters) || s.own.asked.Len() != int(s.waiters) ||
-		inline+s.own.byOwner.Len() != int(s.grants) || int(s.wanted) != wanted {
+	if cow.Len(&s.own.asking) != int(s.waiters) || cow.Len(&s.own.asked) != int(s.waiters) ||
+		inline+cow.Len(&s.own.byOwner) != int(s.grants) || int(s.wanted) != wanted {
 		return violated("%d owners wait with %d waiters for %d of %d locks, and hold %d of %d grants",
-			s.own.asking.Len(), s.waiters, wanted, s.wanted, inline+s.own.byOwner.Len(), s.grants)
+			cow.Len(&s.own.asking), s.waiters, wanted, s.wanted, inline+cow.Len(&s.own.byOwner), s.grants)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 )
@@ -16,11 +17,11 @@ import (
 // Each invariant check must fail on a deliberately corrupted state.
 func TestInvariantsCatchBrokenStates(t *testing.T) {
 	get := func(e *Engine, path string) *lock {
-		l, _ := e.locks.Get(path)
+		l, _ := cow.Get(&e.locks, path)
 		return e.touchLock(l)
 	}
 	of := func(e *Engine, id SessionID) *session {
-		s, _ := e.sessions.Get(id)
+		s, _ := cow.Get(&e.sessions, id)
 		return e.touchSession(s)
 	}
 	held := func(e *Engine, path string) *grant {
@@ -44,7 +45,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		return &w
 	}
 	firstWaiter := func(l *lock) *waiter {
-		for _, w := range l.line.waiters.All() {
+		for _, w := range queue.All(&l.line.waiters) {
 			return w
 		}
 		return nil
@@ -58,21 +59,21 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	}
 	reopenAll := func(e *Engine, path string) {
 		l := get(e, path)
-		for since, c := range l.line.lockDelays.All() {
+		for since, c := range cow.All(&l.line.lockDelays) {
 			l.part(c.Mode, c.Permits)
-			defer l.line.lockDelays.Delete(e.generation, since)
+			defer cow.Delete(&l.line.lockDelays, e.generation, since)
 		}
 	}
 	closed := func(e *Engine, change func(c *lockDelay)) {
 		l := get(e, "/c")
-		since, c, _ := l.line.lockDelays.Min()
+		since, c, _ := cow.Min(&l.line.lockDelays)
 		change(&c)
-		l.line.lockDelays.Replace(e.generation, since, c)
+		cow.Replace(&l.line.lockDelays, e.generation, since, c)
 	}
 	// keyed switches to the withRecords state and returns one of its records.
 	keyed := func(e *Engine, key RecordKey) *keyedRecord {
 		*e = *withRecords()
-		r, _ := e.records.Get(key)
+		r, _ := cow.Get(&e.records, key)
 		return e.touchRecord(r)
 	}
 	limiterKey := RecordKey{Kind: RecordLimiter, Path: "/a"}
@@ -135,7 +136,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"WaitersInTheirQueues", "in front without a conversion", func(e *Engine) { firstWaiter(get(e, "/c")).key.Front = true }},
 		{"WaitersInTheirQueues", "not in the queue", func(e *Engine) {
 			l := get(e, "/c")
-			l.line.waiters.Leave(e.generation, firstWaiter(l).key)
+			queue.Leave(&l.line.waiters, e.generation, firstWaiter(l).key)
 		}},
 		{"WaitersInTheirQueues", "missing queue", func(e *Engine) { get(e, "/c").line = nil }},
 		{"WaitersInTheirQueues", "stuck nowhere", func(e *Engine) { firstWaiter(get(e, "/c")).stuck = place{} }},
@@ -162,9 +163,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			e.revocation(get(e, "/b"), held(e, "/b"), EndRevoked, nil)
 			addConversion(e, held(e, "/b"), Exclusive)
 		}},
-		{"RevocationsAreAnswerable", "a revocation on nothing", func(e *Engine) { of(e, 3).own.revocations.Insert(e.generation, 1, 99) }},
+		{"RevocationsAreAnswerable", "a revocation on nothing", func(e *Engine) { cow.Insert(&of(e, 3).own.revocations, e.generation, 1, 99) }},
 		{"RevocationsAreAnswerable", "a revocation that the grant has not", func(e *Engine) {
-			of(e, 3).own.revocations.Insert(e.generation, 1, held(e, "/b").token)
+			cow.Insert(&of(e, 3).own.revocations, e.generation, 1, held(e, "/b").token)
 		}},
 		{"NobodysArePersistent", "non-persistent orphaned grant", func(e *Engine) {
 			l, g := get(e, "/b"), held(e, "/b")
@@ -206,25 +207,25 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"LocksOfTheLiving", "a waiter to come", func(e *Engine) { e.lastWaiter = 0 }},
 		{"SessionsOwnWhatTheyHold", "a grant that the session does not know", func(e *Engine) { of(e, 3).grants++ }},
 		{"SessionsOwnWhatTheyHold", "a grant on a free lock", func(e *Engine) {
-			of(e, 3).own.byToken.Insert(e.generation, 99, "/nowhere")
+			cow.Insert(&of(e, 3).own.byToken, e.generation, 99, "/nowhere")
 			of(e, 3).grants++
 		}},
 		{"SessionsOwnWhatTheyHold", "a grant that the lock does not know", func(e *Engine) {
-			of(e, 3).own.byToken.Insert(e.generation, 99, "/b")
+			cow.Insert(&of(e, 3).own.byToken, e.generation, 99, "/b")
 			of(e, 3).grants++
 		}},
 		{"SessionsOwnWhatTheyHold", "a grant that its owner does not know", func(e *Engine) {
-			of(e, 3).own.byOwner.Delete(e.generation, ownKey{1, mode.Intent(held(e, "/b").mode), "/b"})
+			cow.Delete(&of(e, 3).own.byOwner, e.generation, ownKey{1, mode.Intent(held(e, "/b").mode), "/b"})
 		}},
 		{"SessionsOwnWhatTheyHold", "a waiter nowhere", func(e *Engine) {
-			of(e, 3).own.waits.Insert(e.generation, 99, &waiter{requested: []LockRequest{{Path: "/b"}}})
+			cow.Insert(&of(e, 3).own.waits, e.generation, 99, &waiter{requested: []LockRequest{{Path: "/b"}}})
 			of(e, 3).waiters++
 		}},
 		{"SessionsOwnWhatTheyHold", "an owner that is not known to wait", func(e *Engine) {
-			of(e, 2).own.asking.Delete(e.generation, firstWaiter(get(e, "/c")).owner)
+			cow.Delete(&of(e, 2).own.asking, e.generation, firstWaiter(get(e, "/c")).owner)
 		}},
 		{"SessionsOwnWhatTheyHold", "a request that is not found by its sequence", func(e *Engine) {
-			of(e, 2).own.asked.Delete(e.generation, firstWaiter(get(e, "/c")).sequence)
+			cow.Delete(&of(e, 2).own.asked, e.generation, firstWaiter(get(e, "/c")).sequence)
 		}},
 		{"SessionsOwnWhatTheyHold", "more wanted than asked for", func(e *Engine) { of(e, 3).wanted++ }},
 		{"RepliesInWindow", "acknowledged response", func(e *Engine) { of(e, 2).ackedThrough = 2 }},
@@ -263,7 +264,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"PendingChecksHaveWaiters", "an owner that does not wait", func(e *Engine) { e.deferChecksFrom(pendingCheck{"p", Outer{3, 99}}, 1) }},
 		{"IndexesMatchTheState", "a secret", func(e *Engine) { of(e, 3).secretHash[9]++ }},
 		{"UsersAreCharged", "a session of another user", func(e *Engine) { of(e, 3).user = new(user) }},
-		{"UsersAreCharged", "something that is gone", func(e *Engine) { e.left.Insert(e.generation, Leftover{"/v", LeftoverRules, 0}, "p") }},
+		{"UsersAreCharged", "something that is gone", func(e *Engine) {
+			cow.Insert(&e.left, e.generation, Leftover{"/v", LeftoverRules, 0}, "p")
+		}},
 		{"UsersAreCharged", "more than there is", func(e *Engine) { e.charge(e.users["p"], 1, 0) }},
 		{"UsersAreCharged", "memory without an owner", func(e *Engine) { e.charge(nil, 0, 1) }},
 		{"UsersAreCharged", "a principal without anything", func(e *Engine) { e.userOf("idle") }},
@@ -281,7 +284,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"DigestIsTheSum", "an untracked change to a lock delay", func(e *Engine) { closed(e, func(c *lockDelay) { c.Until++ }) }},
 		{"DigestIsTheSum", "a change without notice", func(e *Engine) {
 			e.Digest()
-			s, _ := e.sessions.Get(3)
+			s, _ := cow.Get(&e.sessions, 3)
 			s.client.Label = "unnoticed"
 		}},
 	} {

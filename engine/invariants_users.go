@@ -1,19 +1,21 @@
 package engine
 
+import "lockstep/engine/cow"
+
 // usersAreCharged checks that each principal's recorded usage matches the resources that it actually owns.
 func usersAreCharged(e *Engine) error {
 	c := &census{Engine: e, users: map[string]*user{}}
-	for _, s := range e.sessions.All() {
+	for _, s := range cow.All(&e.sessions) {
 		if e.users[s.client.Principal] != s.user {
 			return violated("session %d is not linked to user %q", s.id, s.client.Principal)
 		}
 		c.session(s)
 	}
-	for _, w := range e.waiting.All() {
-		s, _ := e.sessions.Get(w.session)
+	for _, w := range cow.All(&e.waiting) {
+		s, _ := cow.Get(&e.sessions, w.session)
 		c.charge(c.of(s.client.Principal), totalShare(w.requested), w.memory())
 	}
-	for _, l := range e.locks.All() {
+	for _, l := range cow.All(&e.locks) {
 		c.lock(l)
 	}
 	for _, r := range e.receipts.All() {
@@ -21,14 +23,14 @@ func usersAreCharged(e *Engine) error {
 		c.charge(c.of(r.principal), 0, r.memory())
 	}
 	c.keyedRecords()
-	for path := range e.rules.All() {
+	for path := range cow.All(&e.rules) {
 		c.maker(Leftover{Path: path, Kind: LeftoverRules})
 	}
 	if len(c.uncharged) > 0 {
 		return violated("no principal is charged for %+v", c.uncharged[0])
 	}
-	if c.left != e.left.Len() || c.memory != e.memory {
-		return violated("found %d of %d leftovers; %d bytes taken, counted %d", c.left, e.left.Len(), c.memory, e.memory)
+	if c.left != cow.Len(&e.left) || c.memory != e.memory {
+		return violated("found %d of %d leftovers; %d bytes taken, counted %d", c.left, cow.Len(&e.left), c.memory, e.memory)
 	}
 	if len(c.users) != len(e.users) {
 		return violated("%d users, counted %d", len(c.users), len(e.users))
@@ -68,7 +70,7 @@ func (c *census) charge(u *user, share, memory int) {
 
 // maker counts a leftover and returns the user that it is charged to.
 func (c *census) maker(l Leftover) *user {
-	principal, known := c.Engine.left.Get(l)
+	principal, known := cow.Get(&c.Engine.left, l)
 	if !known {
 		c.uncharged = append(c.uncharged, l)
 		return nil
@@ -108,12 +110,12 @@ func (c *census) lock(l *lock) {
 		if g.session == 0 {
 			c.charge(c.maker(Leftover{l.path, LeftoverGrant, g.token}), shareOf(l.path), g.memory())
 		} else if extra := g.memory() - lockEntryBytes; extra > 0 { // census.session has counted the rest
-			s, _ := c.sessions.Get(g.session)
+			s, _ := cow.Get(&c.sessions, g.session)
 			c.charge(c.of(s.client.Principal), 0, extra)
 		}
 	}
 	if l.line != nil {
-		for _, d := range l.line.lockDelays.All() {
+		for _, d := range cow.All(&l.line.lockDelays) {
 			c.charge(c.maker(Leftover{l.path, LeftoverDelay, d.Token}), shareOf(l.path), lockEntryBytes)
 		}
 	}
@@ -126,7 +128,7 @@ func (c *census) lock(l *lock) {
 }
 
 func (c *census) keyedRecords() {
-	for key, r := range c.records.All() {
+	for key, r := range cow.All(&c.records) {
 		*c.of(r.principal).recordsOf(key.Kind)++
 		for _, w := range r.waiters {
 			c.of(w.principal).rateWaiters++

@@ -1,11 +1,16 @@
 package engine
 
-import "slices"
+import (
+	"slices"
+
+	"lockstep/engine/cow"
+	"lockstep/engine/queue"
+)
 
 // noWaiterForgotten checks that no grantable request is left waiting.
 func noWaiterForgotten(e *Engine, w *waiter) error {
-	s, found := e.sessions.Get(w.session)
-	if found && !w.parked && e.fit(s, w) && e.blocked(s, w) < 0 && e.ready.Len() == 0 {
+	s, found := cow.Get(&e.sessions, w.session)
+	if found && !w.parked && e.fit(s, w) && e.blocked(s, w) < 0 && cow.Len(&e.ready) == 0 {
 		return violated("grantable request is still waiting")
 	}
 	return nil
@@ -20,38 +25,38 @@ func waitersInTheirQueues(e *Engine, w *waiter) error {
 	if w.key.Front != (w.convert != 0) || w.key.Waiter != uint64(w.id) {
 		return violated("queue key %v does not match waiter (converting token %d)", w.key, w.convert)
 	}
-	s, _ := e.sessions.Get(w.session)
-	if _, carries := e.carriers.Get(w.id); w.inside != e.insideOf(s, w) || carries != s.carries(w.owner) {
+	s, _ := cow.Get(&e.sessions, w.session)
+	if _, carries := cow.Get(&e.carriers, w.id); w.inside != e.insideOf(s, w) || carries != s.carries(w.owner) {
 		return violated("stale owner state: inside=%d, carrier=%v", w.inside, carries)
 	}
 	for _, o := range s.outers() {
-		if inner, found := e.inner.Get(innerKey{o, w.id}); !found || inner != w {
+		if inner, found := cow.Get(&e.inner, innerKey{o, w.id}); !found || inner != w {
 			return violated("owner %d of session %d is missing from the nested waiter index", o.Owner, o.Session)
 		}
 	}
 	for _, p := range w.places {
-		l, found := e.locks.Get(p.path)
+		l, found := cow.Get(&e.locks, p.path)
 		if !found || l.line == nil {
 			return violated("lock %q has no queue", p.path)
 		}
-		if queued, found := l.line.waiters.Get(w.key); !found || queued != w {
+		if queued, found := queue.Get(&l.line.waiters, w.key); !found || queued != w {
 			return violated("waiter is not queued at %q", p.path)
 		}
-		if _, special := l.line.ranks.special.Get(specialKey{p.mode, w.key}); special == w.plainAt(p.path) {
+		if _, special := cow.Get(&l.line.ranks.special, specialKey{p.mode, w.key}); special == w.plainAt(p.path) {
 			return violated("wrong ranks entry at %q: special=%v", p.path, special)
 		}
 	}
 	if !slices.Contains(w.places, w.stuck) {
 		return violated("waiter is blocked at unknown place %v", w.stuck)
 	}
-	l, _ := e.locks.Get(w.stuck.path)
+	l, _ := cow.Get(&e.locks, w.stuck.path)
 	if w.class != e.classOf(w, l, w.stuck.mode) {
 		return violated("waiter blocked at %v has wrong class %v", w.stuck, w.class)
 	}
-	if at, found := l.line.stuck.line(w.class).tree.Get(w.key); !found || at != w {
+	if at, found := cow.Get(&l.line.stuck.line(w.class).tree, w.key); !found || at != w {
 		return violated("waiter is missing from the stuck index at %v", w.stuck)
 	}
-	if !w.parked && e.fit(s, w) && e.admits(l, s, w, w.stuck.mode) && e.ready.Len() == 0 {
+	if !w.parked && e.fit(s, w) && e.admits(l, s, w, w.stuck.mode) && cow.Len(&e.ready) == 0 {
 		return violated("waiter is no longer blocked at %v", w.stuck)
 	}
 	return nil
@@ -59,7 +64,7 @@ func waitersInTheirQueues(e *Engine, w *waiter) error {
 
 // waitersOfTheLiving checks that every waiter has a session.
 func waitersOfTheLiving(e *Engine, w *waiter) error {
-	if _, found := e.sessions.Get(w.session); !found || w.owner == 0 {
+	if _, found := cow.Get(&e.sessions, w.session); !found || w.owner == 0 {
 		return violated("session %d, owner %d", w.session, w.owner)
 	}
 	if w.id == 0 || w.id > e.lastWaiter || w.deadline != 0 && w.deadline < w.sinceTime {
@@ -81,7 +86,7 @@ func waitDeadlineIndexed(e *Engine, w *waiter) error {
 	if w.deadline == 0 {
 		return nil
 	}
-	if item, found := e.due.Get(dueKey{w.deadline, w.since}); !found || item.waiter != w {
+	if item, found := cow.Get(&e.due, dueKey{w.deadline, w.since}); !found || item.waiter != w {
 		return violated("wait deadline is not indexed")
 	}
 	return nil
@@ -89,12 +94,12 @@ func waitDeadlineIndexed(e *Engine, w *waiter) error {
 
 // pendingChecksHaveWaiters checks that every pending deadlock check refers to a waiter from the same principal.
 func pendingChecksHaveWaiters(e *Engine) error {
-	for d, r := range e.pendingChecks.All() {
+	for d, r := range cow.All(&e.pendingChecks) {
 		w := e.nextWait(d.Outer, 1)
-		if _, ordered := e.checkOrder.Get(checkKey{d, r.next}); w == nil || !ordered || !r.valid(&e.state) {
+		if _, ordered := cow.Get(&e.checkOrder, checkKey{d, r.next}); w == nil || !ordered || !r.valid(&e.state) {
 			return violated("owner %d of session %d has a pending check from %+v", d.Owner, d.Session, r)
 		}
-		if s, lives := e.sessions.Get(w.session); !lives || s.client.Principal != d.principal {
+		if s, lives := cow.Get(&e.sessions, w.session); !lives || s.client.Principal != d.principal {
 			return violated("waiter %d has a pending check for %q", w.id, d.principal)
 		}
 	}

@@ -2,8 +2,10 @@ package engine
 
 import (
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
+	"lockstep/engine/queue"
 )
 
 // DryRun evaluates a valid command without applying it. If no key would change, it returns the
@@ -128,7 +130,7 @@ func (e *Engine) keys(c *ChangeKeys, changed bool) Result {
 func (e *Engine) keyAt(path string) (KeyState, *session) {
 	if l, found := e.findLock(path); found && l.holders.len() == 1 {
 		for g := range l.holders.all() {
-			if s, lives := e.sessions.Get(g.session); lives && s.isKey() {
+			if s, lives := cow.Get(&e.sessions, g.session); lives && s.isKey() {
 				return KeyState{Token: g.token, Until: g.terms().until, Data: s.lease.data}, s
 			}
 		}
@@ -149,7 +151,7 @@ func (e *Engine) blockers(path string, grants bool) bool {
 	for _, p := range e.places(room[:0], []LockRequest{{Path: path, Mode: Exclusive}}) {
 		l, found := e.findLock(p.path)
 		if found && (grants && !mode.CompatibleWithAll(p.mode, l.granted.Set()) ||
-			l.line != nil && !mode.CompatibleWithAll(p.mode, l.line.waiters.Modes())) {
+			l.line != nil && !mode.CompatibleWithAll(p.mode, queue.Modes(&l.line.waiters))) {
 			return true
 		}
 	}

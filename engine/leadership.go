@@ -1,6 +1,9 @@
 package engine
 
-import "lockstep/internal/testprobe"
+import (
+	"lockstep/engine/cow"
+	"lockstep/internal/testprobe"
+)
 
 // becomeLeader records a new leader. The command is rejected if Raft committed it in a later term than
 // it was proposed in.
@@ -40,7 +43,7 @@ func (e *Engine) late() Result {
 
 // living looks up an open session. Leases are not returned.
 func (e *Engine) living(id SessionID) (*session, Result) {
-	s, found := e.sessions.Get(id)
+	s, found := cow.Get(&e.sessions, id)
 	switch {
 	case !found, s.lease != nil:
 		return nil, e.reject(ReasonSessionUnknown)

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
+	"lockstep/engine/queue"
 	"lockstep/internal/testprobe"
 )
 
@@ -72,7 +74,7 @@ func (e *Engine) findLease(secretHash [32]byte) (*session, bool) {
 	if !found {
 		return nil, false
 	}
-	return e.sessions.Get(id)
+	return cow.Get(&e.sessions, id)
 }
 
 // secretsOf returns the secret index that s belongs in.
@@ -87,9 +89,9 @@ func (e *Engine) secretsOf(s *session) map[[32]byte]SessionID {
 func (e *Engine) leased(s *session) Result {
 	response := &Leased{Session: s.id, Time: e.time, Position: e.position()}
 	if s.waiters > 0 {
-		_, w, _ := s.own.waits.Min()
+		_, w, _ := cow.Min(&s.own.waits)
 		l, _ := e.findLock(w.path())
-		response.Waiter, response.Ahead = w.id, uint32(l.line.waiters.Ahead(w.key))
+		response.Waiter, response.Ahead = w.id, uint32(queue.Ahead(&l.line.waiters, w.key))
 	}
 	for l, g := range e.grantsOf(s) {
 		if l.path == s.lease.path {
@@ -164,12 +166,12 @@ func (s *session) claimKey() dueKey {
 // 0. s must be writable.
 func (e *Engine) setClaim(s *session, by LogTime) {
 	if s.lease.claimBy != 0 {
-		e.due.Delete(0, s.claimKey())
+		cow.Delete(&e.due, 0, s.claimKey())
 		s.user.unclaimed--
 	}
 	s.lease.claimBy = by
 	if by != 0 {
-		e.due.Insert(0, s.claimKey(), dueItem{kind: dueClaim})
+		cow.Insert(&e.due, 0, s.claimKey(), dueItem{kind: dueClaim})
 		s.user.unclaimed++
 	}
 }
@@ -178,10 +180,10 @@ func (e *Engine) setClaim(s *session, by LogTime) {
 // because the caller never received the grants.
 func (e *Engine) abandon(id SessionID) {
 	testprobe.Reached(testprobe.EngineAbandonedALease)
-	s, _ := e.sessions.Get(id)
+	s, _ := cow.Get(&e.sessions, id)
 	s = e.touchSession(s)
 	e.setClaim(s, 0)
-	for _, w := range s.own.waits.All() {
+	for _, w := range cow.All(&s.own.waits) {
 		e.spend(movesPerEnd * e.movesOf(w))
 	}
 	for _, path := range s.grantsFrom(0) {
@@ -193,7 +195,7 @@ func (e *Engine) abandon(id SessionID) {
 // empty removes a lease's waiter and grants. s must be writable.
 func (e *Engine) empty(s *session, ofWait, ofGrants EndReason) {
 	if s.waiters > 0 {
-		_, w, _ := s.own.waits.Min()
+		_, w, _ := cow.Min(&s.own.waits)
 		e.endWait(w, ofWait)
 	}
 	for s.grants > 0 {
@@ -214,7 +216,7 @@ func (e *Engine) noteLoss(s *session, reason EndReason) {
 // endEmptyLeases deletes leases that have no grants or waiters, so that commands never observe an empty lease.
 func (e *Engine) endEmptyLeases() {
 	for _, id := range e.shrunk {
-		if s, found := e.sessions.Get(id); found && s.grants+s.waiters == 0 {
+		if s, found := cow.Get(&e.sessions, id); found && s.grants+s.waiters == 0 {
 			e.endLease(s, endReceipt(s.lost))
 		}
 	}
@@ -225,7 +227,7 @@ func (e *Engine) endEmptyLeases() {
 // writable. No receipt is stored for keys, or if the lock has moved and a retry needs to be redirected.
 func (e *Engine) endLease(s *session, r receipt) {
 	e.setClaim(s, 0)
-	e.sessions.Delete(e.generation, s.id)
+	cow.Delete(&e.sessions, e.generation, s.id)
 	e.digest.dropSession(s)
 	e.leases--
 	s.user.Leases--
@@ -258,7 +260,7 @@ func (e *Engine) chargeForLease(principal string, s *session) Result {
 	for _, path := range s.grantsFrom(0) {
 		weight += weightOf(lockpath.Depth(path))
 	}
-	for _, w := range s.own.waits.All() {
+	for _, w := range cow.All(&s.own.waits) {
 		weight += max(len(w.requested), weightOf(len(w.places)))
 	}
 	e.stepsUsed[principal] = min(e.stepsUsed[principal]+(weight-1)*stepsPerLock, e.budgets.searchSteps)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/logtime"
 	"lockstep/internal/testprobe"
@@ -146,7 +147,7 @@ func (e *Engine) beginLease(u *user, client Client, secretHash [32]byte, hold ti
 		client: s.client, ttl: hold, opened: e.position(), openedTime: e.time, lease: s.lease, user: u,
 		clientState: &noClientState, own: &emptySessionIndex,
 	}
-	e.sessions.Insert(e.generation, s.id, s)
+	cow.Insert(&e.sessions, e.generation, s.id, s)
 	e.digest.session(s)
 	e.indexLease(s)
 	return s

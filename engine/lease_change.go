@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // ExtendLease extends a lease so that it expires no earlier than Hold from now. Like Extend, it never
@@ -176,7 +177,7 @@ func (e *Engine) forbidsLease(principal string, s *session) Result {
 	for _, path := range s.grantsFrom(0) {
 		may = may && of.May(authz.Acquire, path)
 	}
-	for _, w := range s.own.waits.All() {
+	for _, w := range cow.All(&s.own.waits) {
 		for i := range w.requested {
 			may = may && of.May(authz.Acquire, w.requested[i].Path)
 		}

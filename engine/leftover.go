@@ -5,6 +5,7 @@ import (
 	"iter"
 	"strings"
 
+	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 )
 
@@ -34,7 +35,7 @@ func (l Leftover) compare(k Leftover) int {
 
 // addLeftover records a leftover and charges it to u.
 func (e *Engine) addLeftover(l Leftover, u *user) {
-	e.left.Insert(e.generation, l, u.Principal)
+	cow.Insert(&e.left, e.generation, l, u.Principal)
 	e.digest.sum += e.sumOf(l, u.Principal)
 	e.users[u.Principal] = u // forgetUser may have just removed it
 	*u.counterOf(l.Kind)++
@@ -43,7 +44,7 @@ func (e *Engine) addLeftover(l Leftover, u *user) {
 // removeLeftover deletes a leftover and returns the user that it was charged to.
 func (e *Engine) removeLeftover(l Leftover) *user {
 	u := e.creatorOf(l)
-	e.left.Delete(e.generation, l)
+	cow.Delete(&e.left, e.generation, l)
 	e.digest.sum -= e.sumOf(l, u.Principal)
 	*u.counterOf(l.Kind)--
 	e.forgetUser(u)
@@ -52,10 +53,10 @@ func (e *Engine) removeLeftover(l Leftover) *user {
 
 // creatorOf returns the user that a leftover is charged to, or nil if it does not exist.
 func (e *Engine) creatorOf(l Leftover) *user {
-	if e.left.Len() == 0 {
+	if cow.Len(&e.left) == 0 {
 		return nil
 	}
-	principal, known := e.left.Get(l)
+	principal, known := cow.Get(&e.left, l)
 	if !known {
 		return nil
 	}
@@ -95,7 +96,7 @@ func (s *FilteredView) Leftovers(prefix string, after Leftover) iter.Seq2[Leftov
 			if from.compare(after) < 0 {
 				from = after
 			}
-			for l, principal := range s.view.left.From(from) {
+			for l, principal := range cow.From(&s.view.left, from) {
 				if l.Path >= span.To {
 					break
 				}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"lockstep/engine/cow"
 )
 
 // trial is a test fixture with a leader and two sessions.
@@ -210,14 +212,14 @@ func TestReplyWindow(t *testing.T) {
 	for q := range uint64(ReplyWindow) {
 		assert.Equal(t, ReasonNotHolder, release(ReplyWindow-q, 0).(*Rejected).Reason)
 	}
-	s, _ := tr.sessions.Get(1)
+	s, _ := cow.Get(&tr.sessions, 1)
 	assert.Len(t, s.replies, ReplyWindow)
 	assert.Equal(t, ReasonSequenceWindow, release(ReplyWindow+1, 0).(*Rejected).Reason)
 	assert.Equal(t, ReasonNotHolder, release(ReplyWindow+1, 1).(*Rejected).Reason)
 	assert.Equal(t, ReasonSequenceWindow, tr.do(&Cancel{
 		Request: Request{Session: 1, Sequence: ReplyWindow + 2, AckedThrough: 2}, Target: ReplyWindow + 3,
 	}).(*Rejected).Reason)
-	s, _ = tr.sessions.Get(1)
+	s, _ = cow.Get(&tr.sessions, 1)
 	assert.Len(t, s.replies, ReplyWindow)
 }
 

@@ -134,14 +134,14 @@ func (e *Engine) findLock(path string) (*lock, bool) {
 	case last[2].path:
 		*last = lookups{last[2], last[0], last[1]}
 	default:
-		l, _ := e.locks.Get(path)
+		l, _ := cow.Get(&e.locks, path)
 		last.note(path, l)
 	}
 	return last[0].lock, last[0].lock != nil
 }
 
 func (e *Engine) insertLock(l *lock) {
-	e.locks.Insert(e.generation, l.path, l)
+	cow.Insert(&e.locks, e.generation, l.path, l)
 	e.lastFound.note(l.path, l)
 }
 
@@ -150,7 +150,7 @@ func (e *Engine) insertLock(l *lock) {
 func (e *Engine) touchLock(l *lock) *lock {
 	if l.generation != e.generation {
 		l = l.clone(e.generation)
-		e.locks.Replace(e.generation, l.path, l)
+		cow.Replace(&e.locks, e.generation, l.path, l)
 		e.lastFound.note(l.path, l)
 	}
 	e.digest.lock(l)
@@ -184,7 +184,7 @@ func (e *Engine) makeLock(path string) *lock {
 
 // idle reports whether the record is empty and can be deleted.
 func (l *lock) idle() bool {
-	return l.granted == mode.Counts{} && (l.line == nil || l.line.waiters.Len() == 0) && l.value == nil
+	return l.granted == mode.Counts{} && (l.line == nil || queue.Len(&l.line.waiters) == 0) && l.value == nil
 }
 
 // collect deletes an idle lock record, or frees the record's queue if only that is empty.
@@ -192,11 +192,11 @@ func (e *Engine) collect(l *lock) {
 	switch {
 	case l.idle():
 		l = e.touchLock(l)
-		e.locks.Delete(e.generation, l.path)
+		cow.Delete(&e.locks, e.generation, l.path)
 		e.lastFound.note(l.path, nil)
 		e.digest.dropLock(l)
 		e.recycleLock(l)
-	case l.line != nil && l.line.waiters.Len() == 0 && l.line.lockDelays.Len() == 0:
+	case l.line != nil && queue.Len(&l.line.waiters) == 0 && cow.Len(&l.line.lockDelays) == 0:
 		e.touchLock(l).line = nil
 	}
 }
@@ -208,7 +208,7 @@ func (l *lock) used() bool { return l.requests() > 0 || l.value != nil }
 func (l *lock) requests() int {
 	n := l.holders.len()
 	if l.line != nil {
-		n += l.line.wanted + l.line.lockDelays.Len()
+		n += l.line.wanted + cow.Len(&l.line.lockDelays)
 	}
 	return n
 }
@@ -277,7 +277,7 @@ func (l *lock) besideHolders() LockInfo {
 	info := LockInfo{Path: l.path, LastToken: l.lastToken(), Permits: l.of, Value: l.value}
 	if l.line != nil {
 		info.Waiters = uint32(l.line.wanted)
-		for _, c := range l.line.lockDelays.All() {
+		for _, c := range cow.All(&l.line.lockDelays) {
 			info.LockDelays = append(info.LockDelays, c.LockDelay)
 		}
 	}

@@ -1,6 +1,11 @@
 package engine
 
-import "iter"
+import (
+	"iter"
+
+	"lockstep/engine/cow"
+	"lockstep/engine/queue"
+)
 
 // LockRef is a reference to a lock in a view. Unlike LockInfo, it requires no allocation, which makes
 // it suitable for full scans.
@@ -20,7 +25,7 @@ func (s *FilteredView) Scan(prefix string) iter.Seq2[string, LockRef] {
 // Ref returns the lock at path. It returns false if the lock does not exist, is unreadable or belongs
 // to another cluster.
 func (s *FilteredView) Ref(path string) (LockRef, bool) {
-	l, found := s.view.locks.Get(path)
+	l, found := cow.Get(&s.view.locks, path)
 	if !found || !s.Reads(path) || !s.view.Routes().Serves(path) {
 		return LockRef{}, false
 	}
@@ -30,7 +35,7 @@ func (s *FilteredView) Ref(path string) (LockRef, bool) {
 // ClientOf returns a session's client, or nil if the session does not exist. The caller must ensure
 // that id is visible to the principal.
 func (s *FilteredView) ClientOf(id SessionID) *Client {
-	if record, found := s.view.sessions.Get(id); found {
+	if record, found := cow.Get(&s.view.sessions, id); found {
 		return record.client
 	}
 	return nil
@@ -40,26 +45,26 @@ func (s *FilteredView) ClientOf(id SessionID) *Client {
 // their count. Hidden sessions are included, so the caller must filter the results.
 func (s *FilteredView) Clients() (all iter.Seq2[SessionID, *Client], n int) {
 	return func(yield func(SessionID, *Client) bool) {
-		for id, record := range s.view.sessions.All() {
+		for id, record := range cow.All(&s.view.sessions) {
 			if !yield(id, record.client) {
 				return
 			}
 		}
-	}, s.view.sessions.Len()
+	}, cow.Len(&s.view.sessions)
 }
 
 // GrantEnds is the bulk form of LeaseEnd. It yields each grant's session and expiry time, which is 0
 // if the grant does not expire. As with Clients, the results are unfiltered.
 func (s *FilteredView) GrantEnds() (all iter.Seq2[SessionID, LogTime], n int) {
 	return func(yield func(SessionID, LogTime) bool) {
-		for _, l := range s.view.locks.All() {
+		for _, l := range cow.All(&s.view.locks) {
 			for g := range l.holders.all() {
 				if !yield(g.session, g.terms().until) {
 					return
 				}
 			}
 		}
-	}, max(int(s.view.grants), s.view.locks.Len())
+	}, max(int(s.view.grants), cow.Len(&s.view.locks))
 }
 
 // Used reports whether the lock is held, waited for, under a lock delay, or has a value.
@@ -81,7 +86,7 @@ func (r LockRef) HeldSince() (since LogTime, held bool) {
 	if r.l.holders.len() == 0 {
 		return 0, false
 	}
-	_, first, _ := r.l.holders.tree.Min() // the lowest token is the oldest
+	_, first, _ := cow.Min(&r.l.holders.tree.Tree) // the lowest token is the oldest
 	return first.sinceTime, true
 }
 
@@ -92,7 +97,7 @@ func (r LockRef) OldestWaiter() (SessionID, LogTime) {
 		return 0, 0
 	}
 	var oldest *waiter
-	for _, w := range r.l.line.waiters.All() {
+	for _, w := range queue.All(&r.l.line.waiters) {
 		if (oldest == nil || w.id < oldest.id) && w.wanted(r.l.path) != nil {
 			oldest = w
 		}
@@ -110,7 +115,7 @@ func (r LockRef) Involves(matches func(SessionID) bool) bool {
 	if r.Waiters() == 0 {
 		return false
 	}
-	for _, w := range r.l.line.waiters.All() {
+	for _, w := range queue.All(&r.l.line.waiters) {
 		if w.wanted(r.l.path) != nil && matches(w.session) {
 			return true
 		}

@@ -5,6 +5,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 )
 
@@ -31,7 +32,7 @@ func (s *FilteredView) Neighbors(path string, limit int) (n Neighbors) {
 		return n
 	}
 	for up := range lockpath.Ancestors(path) {
-		if l, found := s.view.locks.Get(up); found && s.Reads(up) {
+		if l, found := cow.Get(&s.view.locks, up); found && s.Reads(up) {
 			n.add(l, limit, func(m Mode) bool { return m != mode.Intent(m) })
 		}
 	}
@@ -94,7 +95,7 @@ type GrantDetails struct {
 
 // GrantDetails returns the details of a grant, or the zero value if there is no such grant.
 func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
-	l, found := s.view.locks.Get(path)
+	l, found := cow.Get(&s.view.locks, path)
 	if !found || !s.Reads(path) {
 		return d
 	}
@@ -102,10 +103,10 @@ func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
 	if !found {
 		return d
 	}
-	creator, left := s.view.left.Get(Leftover{path, LeftoverGrant, token})
+	creator, left := cow.Get(&s.view.left, Leftover{path, LeftoverGrant, token})
 	d.LockDelay = g.terms().delay
 	d.MayRevoke = s.of.May(authz.Force, path) || left && creator == s.principal
-	holder, lives := s.view.sessions.Get(g.session)
+	holder, lives := cow.Get(&s.view.sessions, g.session)
 	if !lives {
 		return d
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"lockstep/engine/cow"
 	"lockstep/internal/testprobe"
 )
 
@@ -20,7 +21,7 @@ func (e *Engine) openSession(c *OpenSession) Result {
 			return e.quotaReached(quota, "sessions of this principal")
 		}
 	}
-	if rejection := e.exceeded(of, limitSessions, uint64(e.limits.Sessions), e.sessions.Len()-e.leases+1, own); rejection != nil {
+	if rejection := e.exceeded(of, limitSessions, uint64(e.limits.Sessions), cow.Len(&e.sessions)-e.leases+1, own); rejection != nil {
 		return rejection
 	}
 	e.lastSession++
@@ -41,7 +42,7 @@ func (e *Engine) openSession(c *OpenSession) Result {
 	}
 	s.user.Sessions++
 	s.opened = e.emit(Event{Kind: EventSessionOpened, Session: s.id, Name: c.Principal, Client: s.client})
-	e.sessions.Insert(e.generation, s.id, s)
+	cow.Insert(&e.sessions, e.generation, s.id, s)
 	e.bySecret[c.SecretHash] = s.id
 	e.digest.session(s)
 	return s.openedResponse()
@@ -50,7 +51,7 @@ func (e *Engine) openSession(c *OpenSession) Result {
 // sharedClient saves memory by reusing the newest session's Client if it equals c. Applications often
 // open many sessions in a row.
 func (e *Engine) sharedClient(c *Client) *Client {
-	if _, newest, some := e.sessions.Max(); some && *newest.client == *c {
+	if _, newest, some := cow.Max(&e.sessions); some && *newest.client == *c {
 		return newest.client
 	}
 	return c
@@ -62,7 +63,7 @@ func (s *session) openedResponse() Result {
 
 // openAgain responds to a retried OpenSession.
 func (e *Engine) openAgain(id SessionID, c *OpenSession) Result {
-	s, _ := e.sessions.Get(id)
+	s, _ := cow.Get(&e.sessions, id)
 	switch {
 	case s.client.Principal != c.Principal:
 		return e.reject(ReasonWrongCredential)

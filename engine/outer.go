@@ -3,6 +3,8 @@ package engine
 import (
 	"cmp"
 	"slices"
+
+	"lockstep/engine/cow"
 )
 
 // Outer identifies an owner that a session is nested in, for example when one `lockstep lock` command
@@ -25,7 +27,7 @@ func (s *session) outers() []Outer {
 // because a client could otherwise fabricate deadlocks to get their requests rejected.
 func (e *Engine) outersOf(c *OpenSession) (outers []Outer) {
 	for _, o := range c.Outers {
-		s, lives := e.sessions.Get(o.Session)
+		s, lives := cow.Get(&e.sessions, o.Session)
 		if lives && s.lease == nil && s.client.Principal == c.Principal && !slices.Contains(outers, o) {
 			outers = append(outers, o)
 		}
@@ -51,14 +53,14 @@ func (e *Engine) waitsOf(o Outer, dst []*waiter) []*waiter {
 	if w := e.waitOf(o.Session, o.Owner); w != nil {
 		dst = append(dst, w)
 	}
-	if s, lives := e.sessions.Get(o.Session); !lives || s.state == SessionExpired {
+	if s, lives := cow.Get(&e.sessions, o.Session); !lives || s.state == SessionExpired {
 		return dst
 	}
-	for k, w := range e.inner.From(innerKey{Outer: o}) {
+	for k, w := range cow.From(&e.inner, innerKey{Outer: o}) {
 		if k.Outer != o || !e.spendStep() {
 			break
 		}
-		if s, _ := e.sessions.Get(w.session); e.fit(s, w) {
+		if s, _ := cow.Get(&e.sessions, w.session); e.fit(s, w) {
 			dst = append(dst, w)
 		}
 	}
@@ -68,7 +70,7 @@ func (e *Engine) waitsOf(o Outer, dst []*waiter) []*waiter {
 // unfinished returns the node that an owner is waiting on, or false if the owner is not waiting.
 // Multiple requests from nested sessions are combined into a group node.
 func (g *graph) unfinished(o Outer) (n int32, waits bool) {
-	if g.inner.Len() == 0 { // fast path: no nested waiters
+	if cow.Len(&g.inner) == 0 { // fast path: no nested waiters
 		if w := g.waitOf(o.Session, o.Owner); w != nil {
 			return g.request(w), true
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 )
 
@@ -53,21 +54,21 @@ func (e *Engine) deferNestedChecks(s *session, owner OwnerID) {
 
 // deferChecksFrom schedules checks for an owner's waiters, starting at id.
 func (e *Engine) deferChecksFrom(d pendingCheck, id WaiterID) {
-	r, _ := e.pendingChecks.Get(d)
+	r, _ := cow.Get(&e.pendingChecks, d)
 	r.from(id)
 	e.setPendingCheck(d, r)
 }
 
 // setPendingCheck saves the progress of an owner's check, or deletes the check if it is complete.
 func (e *Engine) setPendingCheck(d pendingCheck, r round) {
-	if old, known := e.pendingChecks.Get(d); known {
-		e.pendingChecks.Delete(e.generation, d)
-		e.checkOrder.Delete(0, checkKey{d, old.next})
+	if old, known := cow.Get(&e.pendingChecks, d); known {
+		cow.Delete(&e.pendingChecks, e.generation, d)
+		cow.Delete(&e.checkOrder, 0, checkKey{d, old.next})
 		e.digest.sum -= e.pendingCheckSum(d, old)
 	}
 	if r.next != 0 {
-		e.pendingChecks.Insert(e.generation, d, r)
-		e.checkOrder.Insert(0, checkKey{d, r.next}, struct{}{})
+		cow.Insert(&e.pendingChecks, e.generation, d, r)
+		cow.Insert(&e.checkOrder, 0, checkKey{d, r.next}, struct{}{})
 		e.digest.sum += e.pendingCheckSum(d, r)
 	}
 }
@@ -75,7 +76,7 @@ func (e *Engine) setPendingCheck(d pendingCheck, r round) {
 // dropPendingChecks deletes checks for owners that are no longer waiting, so that pending checks
 // cannot accumulate.
 func (e *Engine) dropPendingChecks(s *session, w *waiter) {
-	if e.pendingChecks.Len() == 0 {
+	if cow.Len(&e.pendingChecks) == 0 {
 		return
 	}
 	for _, o := range append([]Outer{{s.id, w.owner}}, s.outers()...) {
@@ -88,8 +89,8 @@ func (e *Engine) dropPendingChecks(s *session, w *waiter) {
 // nextWait returns the owner's first direct or nested waiter with an ID of at least from, or nil.
 func (e *Engine) nextWait(o Outer, from WaiterID) *waiter {
 	inner := e.nextInside(o, from)
-	if s, lives := e.sessions.Get(o.Session); lives {
-		if w, asks := s.own.asking.Get(o.Owner); asks && w.id >= from && (inner == nil || w.id < inner.id) {
+	if s, lives := cow.Get(&e.sessions, o.Session); lives {
+		if w, asks := cow.Get(&s.own.asking, o.Owner); asks && w.id >= from && (inner == nil || w.id < inner.id) {
 			return w
 		}
 	}
@@ -98,7 +99,7 @@ func (e *Engine) nextWait(o Outer, from WaiterID) *waiter {
 
 // nextInside is like nextWait, but considers only nested sessions.
 func (e *Engine) nextInside(o Outer, from WaiterID) *waiter {
-	for k, w := range e.inner.From(innerKey{o, from}) {
+	for k, w := range cow.From(&e.inner, innerKey{o, from}) {
 		if k.Outer == o {
 			return w
 		}
@@ -139,7 +140,7 @@ func (e *Engine) principalsRoundRobin() (principals []string) {
 
 // firstPendingCheck returns the first pending check at or after the given principal.
 func (e *Engine) firstPendingCheck(principal string) (d pendingCheck, found bool) {
-	for k := range e.checkOrder.From(checkKey{pendingCheck: pendingCheck{principal: principal}}) {
+	for k := range cow.From(&e.checkOrder, checkKey{pendingCheck: pendingCheck{principal: principal}}) {
 		return k.pendingCheck, true
 	}
 	return d, false
@@ -152,7 +153,7 @@ func (e *Engine) examine(principal string) {
 		if !found || d.principal != principal {
 			return
 		}
-		r, _ := e.pendingChecks.Get(d)
+		r, _ := cow.Get(&e.pendingChecks, d)
 		next := r
 		w := e.nextWait(d.Outer, r.next)
 		if w == nil {
@@ -196,7 +197,7 @@ func (e *Engine) examineAll() {
 // examineOne checks one waiter for a deadlock. It skips the waiter if a graph traversal numbered higher than
 // *since has already visited it, because that traversal found no deadlock and the state has not changed.
 func (e *Engine) examineOne(w *waiter, how search, since *uint64) (sure bool) {
-	if s, _ := e.sessions.Get(w.session); w.visit > *since || !e.rulesOf(w.path()).Scheme.detects() || !e.fit(s, w) {
+	if s, _ := cow.Get(&e.sessions, w.session); w.visit > *since || !e.rulesOf(w.path()).Scheme.detects() || !e.fit(s, w) {
 		return true
 	}
 	e.graph.stuck = false

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 )
 
@@ -82,10 +83,10 @@ func TestLongSearchesAreDeferred(t *testing.T) {
 	d.acquire(s, 1, "/first", NoWait)
 	d.acquire(s, 2, "/first", WaitForever)
 	large := d.acquire(s, 1, "/b/00000", WaitForever).(*Queued)
-	for d.e.pendingChecks.Len() > 0 {
+	for cow.Len(&d.e.pendingChecks) > 0 {
 		d.step(t)
 	}
-	_, waits := d.e.waiting.Get(large.Waiter)
+	_, waits := cow.Get(&d.e.waiting, large.Waiter)
 	assert.False(t, waits)
 }
 
@@ -187,8 +188,8 @@ func TestLongQueueIsNotADeadlock(t *testing.T) {
 			d.acquire(writer, 1, "/t/b", WaitForever)
 			d.continueSearches()
 			d.continueSearches() // a check that used the whole budget is removed in the next round
-			require.Zero(t, d.e.pendingChecks.Len())
-			require.Equal(t, c.readers+latecomers+2, d.e.waiting.Len())
+			require.Zero(t, cow.Len(&d.e.pendingChecks))
+			require.Equal(t, c.readers+latecomers+2, cow.Len(&d.e.waiting))
 		})
 	}
 }
@@ -204,9 +205,9 @@ func TestOrderedUpgradeTooLargeToSearch(t *testing.T) {
 		d.acquire(i, 1, "/t/b", WaitForever)
 	}
 	d.do(&Convert{Request: d.header(readers), Owner: 1, Path: "/t/a", Token: held.Grant.Token, Mode: Exclusive, Wait: WaitForever})
-	require.Equal(t, readers+1, d.e.waiting.Len())
+	require.Equal(t, readers+1, cow.Len(&d.e.waiting))
 	d.continueSearches()
-	require.Equal(t, readers, d.e.waiting.Len())
+	require.Equal(t, readers, cow.Len(&d.e.waiting))
 }
 
 // A request that follows the lock order can still close a cycle through an earlier upgrade.
@@ -227,7 +228,7 @@ func TestOrderedCycleTooLargeToSearch(t *testing.T) {
 	share(upgrader, "/t/b")
 	d.do(&Convert{Request: d.header(upgrader), Owner: 1, Path: "/t/a", Token: held.Grant.Token, Mode: Exclusive, Wait: WaitForever})
 	d.acquire(other, 1, "/t/b", WaitForever)
-	require.Equal(t, readers+2, d.e.waiting.Len())
+	require.Equal(t, readers+2, cow.Len(&d.e.waiting))
 	d.continueSearches()
-	require.Equal(t, readers+1, d.e.waiting.Len())
+	require.Equal(t, readers+1, cow.Len(&d.e.waiting))
 }

@@ -5,6 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 )
 
@@ -36,7 +37,7 @@ func (w *world) apply(entry Entry) {
 }
 
 func (w *world) sessions() (all []*session) {
-	for _, s := range w.known.sessions.All() {
+	for _, s := range cow.All(&w.known.sessions) {
 		if s.lease == nil {
 			all = append(all, s)
 		}
@@ -45,7 +46,7 @@ func (w *world) sessions() (all []*session) {
 }
 
 func (w *world) find(id SessionID) *session {
-	s, _ := w.known.sessions.Get(id)
+	s, _ := cow.Get(&w.known.sessions, id)
 	return s
 }
 
@@ -314,7 +315,7 @@ func (w *world) setOne(t *rapid.T) Command {
 		c.Ephemeral = c.Data != "" && pick(t, 2, "goes") == 0
 	}
 	if pick(t, 3, "checked") == 0 {
-		l, _ := w.known.locks.Get(c.Path)
+		l, _ := cow.Get(&w.known.locks, c.Path)
 		c.Checked, c.Version = true, l.version()+Version(pick(t, 3, "too late")/2)
 	}
 	return c

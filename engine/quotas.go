@@ -2,6 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 )
 
 // overQuota returns a rejection if a request would exceed its principal's quota. Requested and
@@ -33,7 +34,7 @@ func (e *Engine) addsLocks(s *session, w *waiter) bool {
 		if !found || l.line == nil {
 			return true
 		}
-		if _, first, closed := l.line.lockDelays.Min(); !closed || e.creatorOf(Leftover{l.path, LeftoverDelay, first.Token}) != s.user {
+		if _, first, closed := cow.Min(&l.line.lockDelays); !closed || e.creatorOf(Leftover{l.path, LeftoverDelay, first.Token}) != s.user {
 			return true
 		}
 	}
@@ -62,8 +63,8 @@ func (e *Engine) overNamespaceQuota(namespace string, more func() int) Result {
 // countLocks counts the lock records in a namespace.
 func (st *state) countLocks(namespace string) int {
 	from, to := lockpath.DescendantRange(namespace)
-	used := st.locks.Rank(to) - st.locks.Rank(from)
-	if _, found := st.locks.Get(namespace); found {
+	used := cow.Rank(&st.locks, to) - cow.Rank(&st.locks, from)
+	if _, found := cow.Get(&st.locks, namespace); found {
 		used++
 	}
 	return used

@@ -34,7 +34,7 @@ func (k specialKey) compare(l specialKey) int {
 
 // before returns the last waiter in r.special that has mode m and is queued ahead of k.
 func (r *ranks) before(m Mode, k queue.Key) (*waiter, bool) {
-	last, w, found := r.special.Before(specialKey{m, k})
+	last, w, found := cow.Before(&r.special, specialKey{m, k})
 	return w, found && last.mode == m
 }
 
@@ -51,7 +51,7 @@ func (k permitsKey) compare(l permitsKey) int {
 // after the first request that is not queued ahead of key.
 func (r *ranks) permitsThrough(key queue.Key) iter.Seq2[permitsKey, *waiter] {
 	return func(yield func(permitsKey, *waiter) bool) {
-		for next := r.permits.All(); next != nil; {
+		for next := cow.All(&r.permits); next != nil; {
 			requests := next
 			next = nil
 			for k, w := range requests {
@@ -59,7 +59,7 @@ func (r *ranks) permitsThrough(key queue.Key) iter.Seq2[permitsKey, *waiter] {
 					return
 				}
 				if k.key.Compare(key) >= 0 {
-					next = r.permits.From(permitsKey{k.permits, queue.Last})
+					next = cow.From(&r.permits, permitsKey{k.permits, queue.Last})
 					break
 				}
 			}
@@ -93,25 +93,25 @@ func (w *waiter) plainAt(path string) bool {
 // enter adds a request that is queued at a lock in mode m.
 func (r *ranks) enter(w *waiter, path string, m Mode) {
 	if w.convert != 0 && w.path() == path {
-		r.conversions.Insert(0, conversionKey{w.from, w.mode(), w.id}, w)
+		cow.Insert(&r.conversions, 0, conversionKey{w.from, w.mode(), w.id}, w)
 	}
 	switch {
 	case !w.plainAt(path):
-		r.special.Insert(0, specialKey{m, w.key}, w)
+		cow.Insert(&r.special, 0, specialKey{m, w.key}, w)
 	case m == mode.Permit:
-		r.permits.Insert(0, permitsKey{w.requested[0].Permits, w.key}, w)
+		cow.Insert(&r.permits, 0, permitsKey{w.requested[0].Permits, w.key}, w)
 	}
 }
 
 func (r *ranks) leave(w *waiter, path string, m Mode) {
 	if w.convert != 0 && w.path() == path {
-		r.conversions.Delete(0, conversionKey{w.from, w.mode(), w.id})
+		cow.Delete(&r.conversions, 0, conversionKey{w.from, w.mode(), w.id})
 	}
 	switch {
 	case !w.plainAt(path):
-		r.special.Delete(0, specialKey{m, w.key})
+		cow.Delete(&r.special, 0, specialKey{m, w.key})
 	case m == mode.Permit:
-		r.permits.Delete(0, permitsKey{w.requested[0].Permits, w.key})
+		cow.Delete(&r.permits, 0, permitsKey{w.requested[0].Permits, w.key})
 	}
 }
 
@@ -121,9 +121,9 @@ func (e *Engine) reindexWaiter(s *session, path string, g *grant) *waiter {
 	if s == nil || !s.asks(g.owner) {
 		return nil
 	}
-	w, _ := s.own.asking.Get(g.owner)
+	w, _ := cow.Get(&s.own.asking, g.owner)
 	if !s.carries(g.owner) {
-		e.carriers.Delete(0, w.id)
+		cow.Delete(&e.carriers, 0, w.id)
 	}
 	counted := 0
 	for _, p := range e.places(make([]place, 0, 8), []LockRequest{{Path: path, Mode: g.mode}}) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // TakePermits atomically consumes permits from one or more rate limiters.
@@ -263,7 +264,7 @@ func (e *Engine) resetLimiter(c *ResetLimiter) Result {
 // findLimiter looks up a limiter and refills it to the current time. It returns nil if the limiter has
 // no record.
 func (e *Engine) findLimiter(key RecordKey) *keyedRecord {
-	r, found := e.records.Get(key)
+	r, found := cow.Get(&e.records, key)
 	if !found {
 		return nil
 	}

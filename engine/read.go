@@ -1,6 +1,11 @@
 package engine
 
-import "iter"
+import (
+	"iter"
+
+	"lockstep/engine/cow"
+	"lockstep/engine/queue"
+)
 
 // These methods are shared by Engine and View. On an Engine, they must not be called concurrently with Apply.
 
@@ -26,9 +31,9 @@ func (st *state) Leadership() Leadership { return st.leadership }
 func (st *state) Counts() Counts {
 	limiters, runs := st.recordTotals()
 	return Counts{
-		Sessions: uint64(st.sessions.Len() - st.leases),
+		Sessions: uint64(cow.Len(&st.sessions) - st.leases),
 		Leases:   uint64(st.leases),
-		Locks:    uint64(st.locks.Len()),
+		Locks:    uint64(cow.Len(&st.locks)),
 		Grants:   st.grants,
 		Waiters:  st.waiters,
 		Values:   st.values,
@@ -45,7 +50,7 @@ func (st *state) LastToken() Token { return st.lastToken }
 
 // Session looks up a session by ID. An ended session remains visible until all of its grants are released.
 func (st *state) Session(id SessionID) (SessionInfo, bool) {
-	s, found := st.sessions.Get(id)
+	s, found := cow.Get(&st.sessions, id)
 	if !found {
 		return SessionInfo{}, false
 	}
@@ -58,7 +63,7 @@ func (st *state) Sessions(after SessionID) iter.Seq[SessionInfo] {
 		if after == ^SessionID(0) {
 			return
 		}
-		for _, s := range st.sessions.From(after + 1) {
+		for _, s := range cow.From(&st.sessions, after+1) {
 			if !yield(s.info()) {
 				return
 			}
@@ -68,13 +73,13 @@ func (st *state) Sessions(after SessionID) iter.Seq[SessionInfo] {
 
 // SessionGrants returns a session's grants in token order.
 func (st *state) SessionGrants(id SessionID) []Grant {
-	s, found := st.sessions.Get(id)
+	s, found := cow.Get(&st.sessions, id)
 	if !found {
 		return nil
 	}
 	grants := make([]Grant, 0, s.grants)
 	for token, path := range s.grantsFrom(0) {
-		l, _ := st.locks.Get(path)
+		l, _ := cow.Get(&st.locks, path)
 		g, _ := l.holders.get(token)
 		grants = append(grants, l.holder(g))
 	}
@@ -83,21 +88,21 @@ func (st *state) SessionGrants(id SessionID) []Grant {
 
 // SessionWaiters returns a session's waiters in ID order. Multi-lock requests are listed under their first lock.
 func (st *state) SessionWaiters(id SessionID) []Waiter {
-	s, found := st.sessions.Get(id)
+	s, found := cow.Get(&st.sessions, id)
 	if !found {
 		return nil
 	}
 	waiters := make([]Waiter, 0, s.waiters)
-	for _, w := range s.own.waits.All() {
-		l, _ := st.locks.Get(w.path())
-		waiters = append(waiters, w.info(l.path, l.line.waiters.Ahead(w.key)))
+	for _, w := range cow.All(&s.own.waits) {
+		l, _ := cow.Get(&st.locks, w.path())
+		waiters = append(waiters, w.info(l.path, queue.Ahead(&l.line.waiters, w.key)))
 	}
 	return waiters
 }
 
 // SessionEnded returns a session's unacknowledged wait outcomes in log order.
 func (st *state) SessionEnded(id SessionID) []WaitOutcome {
-	s, found := st.sessions.Get(id)
+	s, found := cow.Get(&st.sessions, id)
 	if !found {
 		return nil
 	}
@@ -107,7 +112,7 @@ func (st *state) SessionEnded(id SessionID) []WaitOutcome {
 // SessionResponses yields a session's unacknowledged responses in sequence order.
 func (st *state) SessionResponses(id SessionID) iter.Seq2[uint64, Result] {
 	return func(yield func(uint64, Result) bool) {
-		s, found := st.sessions.Get(id)
+		s, found := cow.Get(&st.sessions, id)
 		if !found {
 			return
 		}
@@ -121,11 +126,11 @@ func (st *state) SessionResponses(id SessionID) iter.Seq2[uint64, Result] {
 
 // FindGrant returns an owner's grant on a lock.
 func (st *state) FindGrant(path string, session SessionID, owner OwnerID) (Grant, bool) {
-	l, found := st.locks.Get(path)
+	l, found := cow.Get(&st.locks, path)
 	if !found {
 		return Grant{}, false
 	}
-	s, found := st.sessions.Get(session)
+	s, found := cow.Get(&st.sessions, session)
 	if !found {
 		return Grant{}, false
 	}
@@ -139,15 +144,15 @@ func (st *state) FindGrant(path string, session SessionID, owner OwnerID) (Grant
 // HadToken reports whether t is g's current token or one from before a conversion. g must exist and
 // belong to a session.
 func (st *state) HadToken(g *Grant, t Token) bool {
-	l, _ := st.locks.Get(g.Path)
-	s, _ := st.sessions.Get(g.Session)
+	l, _ := cow.Get(&st.locks, g.Path)
+	s, _ := cow.Get(&st.sessions, g.Session)
 	_, named := l.named(s, g.Owner, t)
 	return named
 }
 
 // Lock returns the lock at path if it has holders, waiters, a lock delay or a value.
 func (st *state) Lock(path string) (LockInfo, bool) {
-	l, found := st.locks.Get(path)
+	l, found := cow.Get(&st.locks, path)
 	if !found || !l.used() {
 		return LockInfo{}, false
 	}

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
 )
 
@@ -77,9 +78,9 @@ func (e *Engine) indexRecord(r *keyedRecord) {
 	u := e.userOf(r.principal)
 	r.principal = u.Principal // reuse the user's copy of the string to save memory
 	*u.recordsOf(r.key.Kind)++
-	e.records.Insert(e.generation, r.key, r)
+	cow.Insert(&e.records, e.generation, r.key, r)
 	if r.expires != 0 {
-		e.expiries.Insert(0, expiryKey{r.expires, r.key}, struct{}{})
+		cow.Insert(&e.expiries, 0, expiryKey{r.expires, r.key}, struct{}{})
 	}
 	for i := range r.waiters {
 		e.countRateWaiter(&r.waiters[i], 1)
@@ -98,7 +99,7 @@ func (e *Engine) touchRecord(r *keyedRecord) *keyedRecord {
 		if r.run != nil {
 			r.run = new(*r.run)
 		}
-		e.records.Replace(e.generation, r.key, r)
+		cow.Replace(&e.records, e.generation, r.key, r)
 	}
 	e.digest.keyed(r)
 	return r
@@ -111,7 +112,7 @@ func (e *Engine) deleteRecord(r *keyedRecord) {
 	if r.isRunning() {
 		delete(e.running, r.run.Token)
 	}
-	e.records.Delete(e.generation, r.key)
+	cow.Delete(&e.records, e.generation, r.key)
 	e.digest.dropKeyed(r)
 	u := e.users[r.principal]
 	*u.recordsOf(r.key.Kind)--
@@ -129,15 +130,15 @@ func (u *user) recordsOf(kind RecordKind) *uint32 {
 
 // recordTotals returns the numbers of rate limiters and run records in the cluster.
 func (st *state) recordTotals() (limiters, runs int) {
-	limiters = st.records.Rank(RecordKey{Kind: RecordRun})
-	return limiters, st.records.Len() - limiters
+	limiters = cow.Rank(&st.records, RecordKey{Kind: RecordRun})
+	return limiters, cow.Len(&st.records) - limiters
 }
 
 // countRecords counts the records of the given kinds within spans.
 func (st *state) countRecords(kinds []RecordKind, spans ...authz.Span) (n int) {
 	for _, kind := range kinds {
 		for _, span := range spans {
-			n += st.records.Rank(RecordKey{Kind: kind, Path: span.To}) - st.records.Rank(RecordKey{Kind: kind, Path: span.From})
+			n += cow.Rank(&st.records, RecordKey{Kind: kind, Path: span.To}) - cow.Rank(&st.records, RecordKey{Kind: kind, Path: span.From})
 		}
 	}
 	return n
@@ -223,22 +224,22 @@ func expiryAfter(t LogTime, d time.Duration) LogTime {
 // setExpiry changes a record's expiry time. r must be writable.
 func (e *Engine) setExpiry(r *keyedRecord, at LogTime) {
 	if r.expires != 0 {
-		e.expiries.Delete(0, expiryKey{r.expires, r.key})
+		cow.Delete(&e.expiries, 0, expiryKey{r.expires, r.key})
 	}
 	r.expires = at
 	if at != 0 {
-		e.expiries.Insert(0, expiryKey{at, r.key}, struct{}{})
+		cow.Insert(&e.expiries, 0, expiryKey{at, r.key}, struct{}{})
 	}
 }
 
 // expireRecords examines at most Limits.DuePerEntry records whose expiry has passed.
 func (e *Engine) expireRecords() {
 	for range e.limits.DuePerEntry {
-		due, _, found := e.expiries.Min()
+		due, _, found := cow.Min(&e.expiries)
 		if !found || due.at > e.time {
 			return
 		}
-		r, _ := e.records.Get(due.key)
+		r, _ := cow.Get(&e.records, due.key)
 		if r.key.Kind == RecordLimiter {
 			e.expireLimiter(r)
 		} else {

@@ -5,6 +5,7 @@ import (
 
 	"lockstep/api/routes"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // recordsAfter yields the records of one kind within spans, starting after the given key. spans must be sorted.
@@ -15,7 +16,7 @@ func (st *state) recordsAfter(kind RecordKind, spans []authz.Span, after RecordK
 			if from.compare(after) < 0 {
 				from = after
 			}
-			for key, r := range st.records.From(from) {
+			for key, r := range cow.From(&st.records, from) {
 				if key.Kind != kind || key.Path >= span.To {
 					break
 				}
@@ -92,7 +93,7 @@ func (v *CopiedValue) checkRecord() string {
 func (e *Engine) checkCopiedRecords(page []CopiedValue) Result {
 	limiters, runs := e.recordTotals()
 	for i := range page {
-		switch _, found := e.records.Get(page[i].key()); {
+		switch _, found := cow.Get(&e.records, page[i].key()); {
 		case found || !page[i].hasRecord():
 		case page[i].Kind == RecordLimiter:
 			limiters++
@@ -112,7 +113,7 @@ func (e *Engine) checkCopiedRecords(page []CopiedValue) Result {
 
 // putCopiedRecord replaces or deletes a keyed record.
 func (e *Engine) putCopiedRecord(v *CopiedValue) {
-	if old, found := e.records.Get(v.key()); found {
+	if old, found := cow.Get(&e.records, v.key()); found {
 		e.deleteRecord(old)
 	}
 	if !v.hasRecord() {

@@ -46,7 +46,7 @@ func (e *Engine) Renew(epoch uint64, keepLeases time.Duration) (*View, error) {
 		return nil, fmt.Errorf("%w: epoch %d cannot follow epoch %d, whose last token is %d", ErrEpoch, epoch, e.epoch, e.lastToken)
 	}
 	var gone []SessionID
-	for id, s := range e.sessions.All() {
+	for id, s := range cow.All(&e.sessions) {
 		if s.lease != nil {
 			e.carryOverLease(s, keepLeases)
 		} else {
@@ -58,20 +58,20 @@ func (e *Engine) Renew(epoch uint64, keepLeases time.Duration) (*View, error) {
 		}
 	}
 	for _, id := range gone {
-		e.sessions.Delete(e.generation, id)
+		cow.Delete(&e.sessions, e.generation, id)
 	}
 	var idle []string
-	for path, l := range e.locks.All() {
+	for path, l := range cow.All(&e.locks) {
 		l.enterNewEpoch(after)
 		if l.idle() {
 			idle = append(idle, path)
 		}
 	}
 	for _, path := range idle {
-		e.locks.Delete(e.generation, path)
+		cow.Delete(&e.locks, e.generation, path)
 		e.lastFound.note(path, nil)
 	}
-	for _, r := range e.records.All() {
+	for _, r := range cow.All(&e.records) {
 		e.dropRateWaiters(r, anyRateWaiter)
 	}
 	e.waiting = cow.New[WaiterID, *waiter](cmp.Compare[WaiterID])

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/mode"
 )
@@ -131,7 +132,7 @@ func (e *Engine) restorePendingChecks(s *snapshotReader, count uint64) (valid bo
 		if !reader(s.record(seedPendingCheck)).pendingCheck(&d, &r).done() {
 			return false
 		}
-		if last, _, some := e.pendingChecks.Max(); r.next == 0 || some && last.compare(d) >= 0 {
+		if last, _, some := cow.Max(&e.pendingChecks); r.next == 0 || some && last.compare(d) >= 0 {
 			return false
 		}
 		e.setPendingCheck(d, r)
@@ -144,7 +145,7 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 	if !reader(data).sessionRecord(s).done() {
 		return ErrCorrupt
 	}
-	if last, _, some := e.sessions.Max(); some && last >= s.id {
+	if last, _, some := cow.Max(&e.sessions); some && last >= s.id {
 		return fmt.Errorf("%w: sessions %d and %d out of order", ErrCorrupt, last, s.id)
 	}
 	if _, taken := e.secretsOf(s)[s.secretHash]; taken {
@@ -160,7 +161,7 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 	}
 	e.keeps(s, memory)
 	s.client = e.sharedClient(s.client)
-	e.sessions.Insert(e.generation, s.id, s)
+	cow.Insert(&e.sessions, e.generation, s.id, s)
 	if s.lease != nil {
 		e.indexLease(s)
 		return nil
@@ -168,7 +169,7 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 	s.user.Sessions++
 	e.bySecret[s.secretHash] = s.id
 	if s.state == SessionExpired {
-		e.ending.Insert(0, s.id, struct{}{})
+		cow.Insert(&e.ending, 0, s.id, struct{}{})
 	}
 	return nil
 }
@@ -181,7 +182,7 @@ func (e *Engine) restoreLeftover(data []byte) error {
 	if !reader(data).left(&l, &principal).done() {
 		return ErrCorrupt
 	}
-	if last, _, some := e.left.Max(); some && last.compare(l) >= 0 {
+	if last, _, some := cow.Max(&e.left); some && last.compare(l) >= 0 {
 		return fmt.Errorf("%w: %v and %v out of order", ErrCorrupt, last, l)
 	}
 	e.addLeftover(l, e.userOf(principal))
@@ -193,7 +194,7 @@ func (e *Engine) restoreLock(data []byte) error {
 	if !reader(data).lock(l).done() || l.requests() > int(e.limits.RequestsPerLock) {
 		return ErrCorrupt
 	}
-	if last, _, some := e.locks.Max(); some && last >= l.path {
+	if last, _, some := cow.Max(&e.locks); some && last >= l.path {
 		return fmt.Errorf("%w: locks %q and %q out of order", ErrCorrupt, last, l.path)
 	}
 	l.generation, l.sum = e.generation, lockFingerprint(&e.scratch, l, l.holdingsSum())
@@ -208,7 +209,7 @@ func (e *Engine) restoreLock(data []byte) error {
 	if l.line == nil {
 		return nil
 	}
-	for _, c := range l.line.lockDelays.All() {
+	for _, c := range cow.All(&l.line.lockDelays) {
 		if e.deadlineTaken(c.Until, c.since) {
 			return fmt.Errorf("%w: lock delay of token %d", ErrCorrupt, c.Token)
 		}
@@ -242,8 +243,8 @@ func (e *Engine) restoreGrants() error {
 		token Token
 		lock  *lock
 	}
-	all := make([]held, 0, e.locks.Len())
-	for _, l := range e.locks.All() {
+	all := make([]held, 0, cow.Len(&e.locks))
+	for _, l := range cow.All(&e.locks) {
 		for g := range l.holders.all() {
 			all = append(all, held{g.token, l})
 		}
@@ -270,11 +271,11 @@ func (e *Engine) restoreWaiter(data []byte, share uint64) error {
 	if !reader(data).waiterRecord(w).done() {
 		return ErrCorrupt
 	}
-	s, found := e.sessions.Get(w.session)
-	if last, _, some := e.waiting.Max(); !found || some && last >= w.id {
+	s, found := cow.Get(&e.sessions, w.session)
+	if last, _, some := cow.Max(&e.waiting); !found || some && last >= w.id {
 		return fmt.Errorf("%w: waiter %d is out of order (after %d), or its session %d is missing", ErrCorrupt, w.id, last, w.session)
 	}
-	if _, asked := s.own.asked.Get(w.sequence); asked || s.asks(w.owner) || e.deadlineTaken(w.deadline, w.since) {
+	if _, asked := cow.Get(&s.own.asked, w.sequence); asked || s.asks(w.owner) || e.deadlineTaken(w.deadline, w.since) {
 		return fmt.Errorf("%w: duplicate waiter %d", ErrCorrupt, w.id)
 	}
 	if w.convert != 0 {
@@ -288,21 +289,21 @@ func (e *Engine) restoreWaiter(data []byte, share uint64) error {
 	e.digest.sum += share
 	w.inside = e.insideOf(s, w)
 	for _, p := range w.places {
-		l, found := e.locks.Get(p.path)
+		l, found := cow.Get(&e.locks, p.path)
 		if want := w.wanted(p.path); !found || want != nil && want.Of != l.of {
 			return fmt.Errorf("%w: waiter %d is queued at %q, which has no matching record", ErrCorrupt, w.id, p.path)
 		}
 		l.enter(e.generation, w, p.mode)
 	}
-	e.waiting.Insert(e.generation, w.id, w)
+	cow.Insert(&e.waiting, e.generation, w.id, w)
 	e.indexWaiter(s, w)
 	return nil
 }
 
 // restoreStuck rebuilds the index of which lock blocks each waiter.
 func (e *Engine) restoreStuck() {
-	for _, w := range e.waiting.All() {
-		s, _ := e.sessions.Get(w.session)
+	for _, w := range cow.All(&e.waiting) {
+		s, _ := cow.Get(&e.sessions, w.session)
 		at := e.blocked(s, w)
 		e.stick(w, max(0, at))
 		if at < 0 && !w.parked && e.fit(s, w) { // grantable, but the last entry ran out of budget
@@ -312,7 +313,7 @@ func (e *Engine) restoreStuck() {
 }
 
 func (e *Engine) deadlineTaken(at LogTime, since Position) bool {
-	_, taken := e.due.Get(dueKey{at, since})
+	_, taken := cow.Get(&e.due, dueKey{at, since})
 	return taken && at != 0
 }
 

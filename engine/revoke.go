@@ -1,6 +1,9 @@
 package engine
 
-import "lockstep/internal/testprobe"
+import (
+	"lockstep/engine/cow"
+	"lockstep/internal/testprobe"
+)
 
 // Revocation has two phases so that a lock is never reassigned while its holder may still be using it.
 // The engine first notifies the holder, and ends the grant only when the client acknowledges or its
@@ -50,7 +53,7 @@ func (e *Engine) revocation(l *lock, g *grant, reason EndReason, by *Revoker) ui
 	})
 	l.kept -= g.terms().permits
 	s := e.holderOf(g)
-	s.growing().revocations.Insert(e.generation, number, g.token)
+	cow.Insert(&s.growing().revocations, e.generation, number, g.token)
 	if reason.keepsAge() {
 		e.keepAge(s, g.owner, g.age)
 	}
@@ -66,7 +69,7 @@ func (e *Engine) revocation(l *lock, g *grant, reason EndReason, by *Revoker) ui
 // revocationSeen ends a grant once its holder has acknowledged the revocation. It does nothing if the
 // grant has already ended.
 func (e *Engine) revocationSeen(s *session, c *RevocationSeen) Result {
-	token, revoking := s.own.revocations.Get(c.Number)
+	token, revoking := cow.Get(&s.own.revocations, c.Number)
 	if !revoking {
 		testprobe.Reached(testprobe.EngineSawTheRevocationTooLate)
 		return &Done{Position: e.position()}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/queue"
 )
 
@@ -84,16 +85,16 @@ var defaults = &rules{Rules: DefaultRules()}
 // rulesOf returns the effective rules for a lock. It checks the lock itself, then its namespace, then
 // "/", and finally falls back to the built-in defaults.
 func (st *state) rulesOf(path string) *rules {
-	if st.rules.Len() == 0 {
+	if cow.Len(&st.rules) == 0 {
 		return defaults
 	}
-	if r, found := st.rules.Get(path); found {
+	if r, found := cow.Get(&st.rules, path); found {
 		return r
 	}
-	if r, found := st.rules.Get(lockpath.Namespace(path)); found {
+	if r, found := cow.Get(&st.rules, lockpath.Namespace(path)); found {
 		return r
 	}
-	if r, found := st.rules.Get(everything); found {
+	if r, found := cow.Get(&st.rules, everything); found {
 		return r
 	}
 	return defaults

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // RunState is the state of a run. It mirrors lockstep.v1.RunState.
@@ -156,7 +157,7 @@ func (e *Engine) startRun(c *StartRun) Result {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)
-	r, found := e.records.Get(key)
+	r, found := cow.Get(&e.records, key)
 	_, busy := e.running[c.Token]
 	switch {
 	case r.isRunning() && r.run.nonceHash == c.NonceHash:
@@ -192,7 +193,7 @@ func (e *Engine) checkRunGrant(principal, path string, token Token) Result {
 	}
 	l, _ := e.findLock(path)
 	g, _ := l.holders.get(token)
-	switch s, found := e.sessions.Get(g.session); {
+	switch s, found := cow.Get(&e.sessions, g.session); {
 	case !found || s.client.Principal != principal || s.lost != 0:
 		return e.reject(ReasonNotHolder)
 	case g.terms().revocation != 0:
@@ -209,7 +210,7 @@ func (e *Engine) alreadyRun(r *keyedRecord) Result {
 }
 
 func (e *Engine) finishRun(c *FinishRun) Result {
-	r, found := e.records.Get(runKey(c.Path, c.ID))
+	r, found := cow.Get(&e.records, runKey(c.Path, c.ID))
 	// If the run has lost its lock, a move may already have copied its record, so the write must be
 	// rejected while the range is read-only.
 	late := found && r.run.State == RunUnfinished
@@ -246,7 +247,7 @@ func (e *Engine) endRun(r *keyedRecord, state RunState) *keyedRecord {
 // session ends.
 func (e *Engine) interruptRun(token Token) {
 	if key, found := e.running[token]; found {
-		r, _ := e.records.Get(key)
+		r, _ := cow.Get(&e.records, key)
 		e.endRun(r, RunUnfinished)
 	}
 }
@@ -256,7 +257,7 @@ func (e *Engine) deleteRun(c *DeleteRun) Result {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)
-	switch r, found := e.records.Get(key); {
+	switch r, found := cow.Get(&e.records, key); {
 	case c.ClearFloor:
 		e.clearFloor(key)
 	case !found:

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // Each job keeps a limited history of scheduled runs. Its floor is the latest scheduled time that has
@@ -40,7 +41,7 @@ func runKey(path, id string) RecordKey {
 // floorOf returns a job's floor record and the floor time in RecordKey.ID format. It returns nil and
 // "" if the job has no floor.
 func (st *state) floorOf(path string) (r *keyedRecord, id string) {
-	r, found := st.records.Get(RecordKey{Kind: RecordFloor, Path: path})
+	r, found := cow.Get(&st.records, RecordKey{Kind: RecordFloor, Path: path})
 	if !found {
 		return nil, ""
 	}
@@ -97,8 +98,8 @@ func (e *Engine) runWindow(u *user, path string, runs int) int {
 // progress, because a job has only one active run at a time.
 func (e *Engine) runsToEvict(path string, kept int) (evicted []*keyedRecord) {
 	oldest := RecordKey{RecordRun, path, scheduledPrefix}
-	count := e.records.Rank(RecordKey{RecordRun, path, afterScheduled}) - e.records.Rank(oldest)
-	for _, r := range e.records.From(oldest) {
+	count := cow.Rank(&e.records, RecordKey{RecordRun, path, afterScheduled}) - cow.Rank(&e.records, oldest)
+	for _, r := range cow.From(&e.records, oldest) {
 		if len(evicted) >= min(count+1-kept, evictionsPerStart) {
 			break
 		}
@@ -140,7 +141,7 @@ func (e *Engine) expireRun(r *keyedRecord) {
 
 // Run looks up a run by job path and ID. It returns nil if the run does not exist or is not visible.
 func (s *FilteredView) Run(path, id string) *Run {
-	r, found := s.view.records.Get(runKey(path, id))
+	r, found := cow.Get(&s.view.records, runKey(path, id))
 	if !found || !s.Reads(path) || !s.view.Routes().Serves(path) {
 		return nil
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"lockstep/engine/cow"
 )
 
 // session is the record for a session or lease.
@@ -115,7 +117,7 @@ func (s *session) clone(generation uint64) *session {
 func (e *Engine) touchSession(s *session) *session {
 	if s.generation != e.generation {
 		s = s.clone(e.generation)
-		e.sessions.Replace(e.generation, s.id, s)
+		cow.Replace(&e.sessions, e.generation, s.id, s)
 	}
 	e.digest.session(s)
 	return s

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 	"lockstep/internal/testprobe"
@@ -14,7 +15,7 @@ import (
 func (e *Engine) setRules(s *session, c *SetRules) Result {
 	namespace := lockpath.Namespace(c.Path)
 	present := e.rulesOf(c.Path).Rules
-	own, set := e.rules.Get(c.Path)
+	own, set := cow.Get(&e.rules, c.Path)
 	if c.Hierarchy == Unset && !set {
 		return &Done{Position: e.position()}
 	}
@@ -46,7 +47,7 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 	if c.Hierarchy == Unset {
 		e.dropRules(own)
 	} else {
-		if _, set := e.rules.Get(namespace); !set && c.Path != namespace {
+		if _, set := cow.Get(&e.rules, namespace); !set && c.Path != namespace {
 			// Pin the namespace's current rules. Otherwise, changing the defaults could turn hierarchy on
 			// for the namespace but not for this lock.
 			e.putRules(namespace, e.rulesOf(namespace).Rules, at, s.user)
@@ -78,7 +79,7 @@ func (c *SetRules) change(r Rules) Rules {
 // rulesWithout returns the rules that path would inherit if its own were removed.
 func (e *Engine) rulesWithout(path string) Rules {
 	for _, up := range [...]string{lockpath.Namespace(path), everything} {
-		if r, set := e.rules.Get(up); set && up != path {
+		if r, set := cow.Get(&e.rules, up); set && up != path {
 			return r.Rules
 		}
 	}
@@ -89,31 +90,31 @@ func (e *Engine) rulesWithout(path string) Rules {
 // because rules for a lock may also create rules for its namespace.
 func (e *Engine) checkRulesCapacity(s *session) Result {
 	of, own := e.permissionsOf(s), int(s.user.Rules)+2
-	return e.exceeded(of, limitRules, MaxRules, e.rules.Len()+2, own)
+	return e.exceeded(of, limitRules, MaxRules, cow.Len(&e.rules)+2, own)
 }
 
 // putRules sets the rules of a path. They are charged to the user that set them.
 func (e *Engine) putRules(path string, r Rules, since Position, by *user) {
 	next := &rules{r, path, since}
-	if _, set := e.rules.Get(path); set {
+	if _, set := cow.Get(&e.rules, path); set {
 		e.removeLeftover(Leftover{Path: path, Kind: LeftoverRules})
-		e.rules.Replace(e.generation, path, next)
+		cow.Replace(&e.rules, e.generation, path, next)
 	} else {
-		e.rules.Insert(e.generation, path, next)
+		cow.Insert(&e.rules, e.generation, path, next)
 	}
 	e.addLeftover(Leftover{Path: path, Kind: LeftoverRules}, by)
 }
 
 func (e *Engine) dropRules(r *rules) {
 	e.removeLeftover(Leftover{Path: r.path, Kind: LeftoverRules})
-	e.rules.Delete(e.generation, r.path)
+	cow.Delete(&e.rules, e.generation, r.path)
 }
 
 // adapt updates per-lock rules after their namespace's rules change. They are deleted if hierarchy was
 // turned on or the namespace's rules were removed.
 func (e *Engine) adapt(namespace string, r Rules, since Position, none bool) {
 	var below []*rules
-	for path, own := range e.rules.From(namespace + "/") {
+	for path, own := range cow.From(&e.rules, namespace+"/") {
 		if !lockpath.Contains(namespace, path) {
 			break
 		}
@@ -226,7 +227,7 @@ func (e *Engine) requeue(moves int) {
 // reexamine records which lock is blocking a requeued waiter, and schedules the waiter's locks to be
 // reevaluated by settle.
 func (e *Engine) reexamine(w *waiter) {
-	s, _ := e.sessions.Get(w.session)
+	s, _ := cow.Get(&e.sessions, w.session)
 	e.stick(w, max(0, e.blocked(s, w)))
 	for _, p := range w.places {
 		l, _ := e.findLock(p.path)

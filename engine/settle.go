@@ -2,6 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
@@ -27,7 +28,7 @@ func (e *Engine) touch(l *lock) {
 //
 // During a drain, settle may replace waiters with copies, so callers must look them up again afterward.
 func (e *Engine) settle() {
-	if len(e.dirty) == 0 && (e.ready.Len() == 0 || e.moves == 0) {
+	if len(e.dirty) == 0 && (cow.Len(&e.ready) == 0 || e.moves == 0) {
 		return
 	}
 	changed, granted := e.changed[:0], 0
@@ -42,12 +43,12 @@ func (e *Engine) settle() {
 				e.getReady(e.nextOf(l))
 			}
 		}
-		k, w, found := e.ready.Min()
+		k, w, found := cow.Min(&e.ready)
 		if !found || e.moves == 0 {
 			break
 		}
-		e.ready.Delete(0, k)
-		s, _ := e.sessions.Get(w.session)
+		cow.Delete(&e.ready, 0, k)
+		s, _ := cow.Get(&e.sessions, w.session)
 		if !e.fit(s, w) || e.blocked(s, w) >= 0 {
 			l, _ := e.findLock(w.stuck.path) // another waiter on this lock may now be grantable
 			e.touch(l)
@@ -104,8 +105,8 @@ func (e *Engine) getReady(w *waiter) {
 	if w == nil {
 		return
 	}
-	if _, known := e.ready.Get(w.key); !known {
-		e.ready.Insert(0, w.key, w)
+	if _, known := cow.Get(&e.ready, w.key); !known {
+		cow.Insert(&e.ready, 0, w.key, w)
 	}
 }
 
@@ -118,11 +119,11 @@ func (e *Engine) nextOf(l *lock) (best *waiter) {
 		if line.parked {
 			continue
 		}
-		for k, w := range line.tree.From(line.unfit) {
+		for k, w := range cow.From(&line.tree, line.unfit) {
 			if best != nil && k.Compare(best.key) > 0 {
 				break
 			}
-			s, _ := e.sessions.Get(w.session)
+			s, _ := cow.Get(&e.sessions, w.session)
 			if !e.fit(s, w) {
 				if front {
 					line.unfit = k
@@ -197,7 +198,7 @@ func (e *Engine) fit(s *session, w *waiter) bool {
 func (e *Engine) blocked(s *session, w *waiter) int {
 	for i := len(w.places) - 1; i >= 0; i-- {
 		if l, found := e.findLock(w.places[i].path); found && !e.admits(l, s, w, w.places[i].mode) {
-			if i < len(w.places)-1 && l.line != nil && l.line.lockDelays.Len() > 0 {
+			if i < len(w.places)-1 && l.line != nil && cow.Len(&l.line.lockDelays) > 0 {
 				testprobe.Reached(testprobe.EngineLockDelayAbove)
 			}
 			return i
@@ -227,7 +228,7 @@ func (l *lock) modesAhead(k queue.Key) mode.Set {
 	if l.line == nil {
 		return 0
 	}
-	return l.line.waiters.ModesAhead(k)
+	return queue.ModesAhead(&l.line.waiters, k)
 }
 
 // admitsInside handles a request whose owner already holds l or an overlapping lock. An owner never conflicts

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 // shared returns an engine with an operator and several teams, each with full access to its own namespace.
@@ -151,7 +152,7 @@ func (tr *trial) cleanUp(principal string) {
 		}
 	}
 	tr.at(time.Duration(tr.Time())+MaxDelay, &Tick{Term: 1})
-	for tr.ending.Len()+tr.due.Len() > 0 {
+	for cow.Len(&tr.ending)+cow.Len(&tr.due) > 0 {
 		tr.do(&Tick{Term: 1})
 	}
 }

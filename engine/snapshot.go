@@ -7,6 +7,7 @@ import (
 	"io"
 	"runtime"
 
+	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 )
 
@@ -36,23 +37,23 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 		s.record(seedACL, appendACL(nil, v.acl))
 	}
 	var scratch []byte
-	for l, principal := range v.left.All() {
+	for l, principal := range cow.All(&v.left) {
 		scratch = appendLeftover(scratch[:0], l, principal)
 		s.record(seedLeft, scratch)
 	}
-	for _, rec := range v.sessions.All() {
+	for _, rec := range cow.All(&v.sessions) {
 		scratch = appendSession(scratch[:0], rec)
 		s.record(seedSession, scratch)
 	}
-	for _, rec := range v.locks.All() {
+	for _, rec := range cow.All(&v.locks) {
 		scratch = appendLock(scratch[:0], rec)
 		s.record(seedLock, scratch)
 	}
-	for _, rec := range v.waiting.All() {
+	for _, rec := range cow.All(&v.waiting) {
 		scratch = appendWaiter(scratch[:0], rec)
 		s.record(seedWaiter, scratch)
 	}
-	for d, r := range v.pendingChecks.All() {
+	for d, r := range cow.All(&v.pendingChecks) {
 		scratch = appendPendingCheck(scratch[:0], d, r)
 		s.record(seedPendingCheck, scratch)
 	}
@@ -60,7 +61,7 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 		scratch = appendReceipt(scratch[:0], r)
 		s.record(seedReceipt, scratch)
 	}
-	for _, r := range v.records.All() {
+	for _, r := range cow.All(&v.records) {
 		scratch = writer(scratch[:0]).keyedRecord(r).data
 		s.record(seedKeyed, scratch)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 )
 
@@ -67,7 +68,7 @@ func lived(t require.TestingT) *Engine {
 	}
 	apply(4*time.Second, &ExpireSession{Term: 1, Session: 1})
 	require.NoError(t, e.CheckInvariants())
-	require.Positive(t, e.ending.Len(), "a session is half freed")
+	require.Positive(t, cow.Len(&e.ending), "a session is half freed")
 	return e
 }
 
@@ -110,7 +111,7 @@ func raised(t require.TestingT, e *Engine) *Engine {
 	e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
 		&SetValue{Request: r, Path: "/v", Data: "new"}, &SetRules{Request: again, Path: "/r", Policy: Priority},
 	}}})
-	require.Equal(t, 4, e.left.Len())
+	require.Equal(t, 4, cow.Len(&e.left))
 	return e
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 )
 
 const (
@@ -72,7 +73,7 @@ func (l *lock) listed(g *grant) Grant {
 // SourcesBlockers returns up to MaxObstacles grants that block a waiter and have a source. It checks
 // only the first few holders.
 func (st *state) SourcesBlockers(id WaiterID) (holders []Grant) {
-	w, waits := st.waiting.Get(id)
+	w, waits := cow.Get(&st.waiting, id)
 	if !waits {
 		return nil
 	}

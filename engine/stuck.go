@@ -49,7 +49,7 @@ func (s *stuck) line(of class) *stuckLine {
 		switch {
 		case s.lines[i].class == of:
 			return &s.lines[i]
-		case s.lines[i].tree.Len() == 0:
+		case cow.Len(&s.lines[i].tree) == 0:
 			empty = i
 		}
 	}
@@ -69,7 +69,7 @@ func (e *Engine) classOf(w *waiter, l *lock, m Mode) class {
 	if w.inside == 0 {
 		return class{mode: m}
 	}
-	s, _ := e.sessions.Get(w.session)
+	s, _ := cow.Get(&e.sessions, w.session)
 	_, own := e.splitModes(l, s, w.owner)
 	return class{
 		mode: m, own: own, passes: mode.All &^ e.notKeptOut(l.path, s, w.owner, mode.All),
@@ -86,12 +86,12 @@ func (e *Engine) stick(w *waiter, at int) {
 	if w.key.Compare(line.unfit) <= 0 {
 		line.unfit = minQueueKey
 	}
-	line.tree.Insert(0, w.key, w)
+	cow.Insert(&line.tree, 0, w.key, w)
 }
 
 // unstick removes w from the index of the lock that was blocking it.
 func (e *Engine) unstick(w *waiter) {
 	l, _ := e.findLock(w.stuck.path)
-	l.line.stuck.line(w.class).tree.Delete(0, w.key)
+	cow.Delete(&l.line.stuck.line(w.class).tree, 0, w.key)
 	w.stuck = place{}
 }

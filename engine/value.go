@@ -3,6 +3,7 @@ package engine
 import (
 	"lockstep/api/lockpath"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/internal/testprobe"
@@ -136,7 +137,7 @@ func (e *Engine) speaksForAnother(s *session, l *lock, c *SetValue) bool {
 		return false
 	}
 	g, _ := l.holders.get(c.Token)
-	holder, found := e.sessions.Get(g.session)
+	holder, found := cow.Get(&e.sessions, g.session)
 	return found && holder.client.Principal != s.client.Principal
 }
 
@@ -164,7 +165,7 @@ func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
 	if rejection := e.exceeded(of, limitValues, uint64(e.limits.ValueBytes), int(e.valueBytes)+more, bytes); rejection != nil || l != nil {
 		return rejection
 	}
-	if rejection := e.exceeded(of, limitLocks, uint64(e.limits.Locks), e.locks.Len()+1, locks); rejection != nil {
+	if rejection := e.exceeded(of, limitLocks, uint64(e.limits.Locks), cow.Len(&e.locks)+1, locks); rejection != nil {
 		return rejection
 	}
 	return e.overNamespaceQuota(lockpath.Namespace(c.Path), func() int { return 1 })
@@ -201,7 +202,7 @@ func (e *Engine) mayWrite(path string, t Token) Result {
 
 // isLive reports whether a grant has a live session and has not passed its deadline.
 func (e *Engine) isLive(g *grant) bool {
-	s, living := e.sessions.Get(g.session) // not found for an ownerless persistent grant
+	s, living := cow.Get(&e.sessions, g.session) // not found for an ownerless persistent grant
 	return living && s.state != SessionExpired && !logtime.Passed(g.terms().until, e.time)
 }
 

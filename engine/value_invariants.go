@@ -1,5 +1,7 @@
 package engine
 
+import "lockstep/engine/cow"
+
 // valuesWellFormed checks that a value has a valid size and version, and that an ephemeral value's
 // grant still exists.
 func valuesWellFormed(e *Engine, l *lock) error {
@@ -24,7 +26,7 @@ func valuesWellFormed(e *Engine, l *lock) error {
 // valuesCounted checks that the value totals match the lock records.
 func valuesCounted(e *Engine) error {
 	sum, n := uint64(0), uint64(0)
-	for _, l := range e.locks.All() {
+	for _, l := range cow.All(&e.locks) {
 		if l.value != nil {
 			n++
 		}

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
+	"lockstep/engine/queue"
 )
 
 // View is an immutable, point-in-time copy of the state. It is safe for concurrent use while the
@@ -70,10 +72,10 @@ func partsOf(all iter.Seq2[string, *lock], after string, limit int) iter.Seq[Loc
 func (st *state) below(prefix, from string) iter.Seq2[string, *lock] {
 	prefix = strings.TrimSuffix(prefix, "/")
 	return func(yield func(string, *lock) bool) {
-		if l, found := st.locks.Get(prefix); found && prefix >= from && !yield(prefix, l) {
+		if l, found := cow.Get(&st.locks, prefix); found && prefix >= from && !yield(prefix, l) {
 			return
 		}
-		for path, l := range st.locks.From(max(prefix+"/", from)) {
+		for path, l := range cow.From(&st.locks, max(prefix+"/", from)) {
 			if !lockpath.Contains(prefix, path) || !yield(path, l) {
 				return
 			}
@@ -94,7 +96,7 @@ func (st *state) RulesOf(path string) (r Rules, at string) {
 // AllRules yields all explicitly configured rules in path order.
 func (v *View) AllRules() iter.Seq2[string, Rules] {
 	return func(yield func(string, Rules) bool) {
-		for path, r := range v.rules.All() {
+		for path, r := range cow.All(&v.rules) {
 			if !yield(path, r.Rules) {
 				return
 			}
@@ -119,7 +121,7 @@ func waitersOf(all iter.Seq2[string, *lock], afterPath string, afterWaiter Waite
 			}
 			skip := path == afterPath
 			ahead := 0
-			for _, w := range l.line.waiters.All() {
+			for _, w := range queue.All(&l.line.waiters) {
 				if !skip && w.wanted(path) != nil && !yield(w.info(path, ahead)) {
 					return
 				}

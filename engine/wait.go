@@ -1,5 +1,10 @@
 package engine
 
+import (
+	"lockstep/engine/cow"
+	"lockstep/engine/queue"
+)
+
 // emitWait fills in ev from w and emits it once per requested lock. It returns the first event's position.
 func (e *Engine) emitWait(s *session, w *waiter, ev Event) (first Position) {
 	ev.Session = s.id
@@ -28,7 +33,7 @@ func (e *Engine) dequeue(w *waiter) *session {
 	for _, p := range w.places {
 		l, _ := e.findLock(p.path)
 		l = e.touchLock(l)
-		l.line.waiters.Leave(e.generation, w.key)
+		queue.Leave(&l.line.waiters, e.generation, w.key)
 		if w.wanted(p.path) != nil {
 			l.line.wanted--
 			l.unbind()
@@ -36,21 +41,21 @@ func (e *Engine) dequeue(w *waiter) *session {
 		l.line.ranks.leave(w, p.path, p.mode)
 	}
 	e.digest.sum -= w.sum
-	e.waiting.Delete(e.generation, w.id)
-	if _, ready := e.ready.Get(w.key); ready {
-		e.ready.Delete(0, w.key)
+	cow.Delete(&e.waiting, e.generation, w.id)
+	if _, ready := cow.Get(&e.ready, w.key); ready {
+		cow.Delete(&e.ready, 0, w.key)
 	}
 
-	s, _ := e.sessions.Get(w.session)
+	s, _ := cow.Get(&e.sessions, w.session)
 	s = e.touchSession(s)
-	s.own.waits.Delete(e.generation, w.id)
-	s.own.asking.Delete(e.generation, w.owner)
-	s.own.asked.Delete(e.generation, w.sequence)
-	if _, carries := e.carriers.Get(w.id); carries {
-		e.carriers.Delete(0, w.id)
+	cow.Delete(&s.own.waits, e.generation, w.id)
+	cow.Delete(&s.own.asking, e.generation, w.owner)
+	cow.Delete(&s.own.asked, e.generation, w.sequence)
+	if _, carries := cow.Get(&e.carriers, w.id); carries {
+		cow.Delete(&e.carriers, 0, w.id)
 	}
 	for _, o := range s.outers() {
-		e.inner.Delete(e.generation, innerKey{o, w.id})
+		cow.Delete(&e.inner, e.generation, innerKey{o, w.id})
 	}
 	s.waiters--
 	s.wanted -= uint32(len(w.requested))
@@ -59,7 +64,7 @@ func (e *Engine) dequeue(w *waiter) *session {
 	e.charge(s.user, -totalShare(w.requested), -w.memory())
 	e.waiters--
 	if w.deadline != 0 {
-		e.due.Delete(0, dueKey{w.deadline, w.since})
+		cow.Delete(&e.due, 0, dueKey{w.deadline, w.since})
 	}
 	return s
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lockstep/engine/mode"
+	"lockstep/engine/queue"
 )
 
 // Size limits for a WaitGraph. Omitted items are still included in the counts.
@@ -137,7 +138,7 @@ func (t *treeLister) request(r *requestNode, depth int) BlockedRequest {
 	if l == nil || r.wanted(l.path) == nil {
 		l, _ = t.e.findLock(t.view.first(r.waiter))
 	}
-	out := BlockedRequest{Waiter: t.view.waiter(r.info(l.path, l.line.waiters.Ahead(r.key))), Behind: r.behind}
+	out := BlockedRequest{Waiter: t.view.waiter(r.info(l.path, queue.Ahead(&l.line.waiters, r.key))), Behind: r.behind}
 	t.records -= 1 + len(out.Waiter.And)
 	slices.SortStableFunc(r.holds, (*branch).compare)
 	for _, b := range r.holds[:min(len(r.holds), maxTreeHolds)] {

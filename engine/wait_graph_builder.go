@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 )
@@ -113,7 +114,7 @@ func newWaitGraphBuilder(view *FilteredView, pollers []Poller, step func()) *wai
 		heldAt: map[string][]*vertex{}, heldBelow: map[string][]*vertex{}, occupancies: map[*lock]*occupancy{},
 	}
 	b.hidden = b.add(&vertex{kind: vertexHeld, grants: new(grantsKey), since: never})
-	for _, w := range b.e.waiting.All() {
+	for _, w := range cow.All(&b.e.waiting) {
 		step()
 		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return view.Reads(r.Path) }) {
 			b.byWaiter[w] = b.addRequest(w)
@@ -146,7 +147,7 @@ func (b *waitGraphBuilder) addRequest(w *waiter) *vertex {
 // follow adds a request's outgoing arcs. Every waiter gets at least one.
 func (b *waitGraphBuilder) follow(v *vertex) {
 	w := v.waiter
-	holder, lives := b.e.sessions.Get(w.session)
+	holder, lives := cow.Get(&b.e.sessions, w.session)
 	if !lives || b.e.insideOf(holder, w) == 0 {
 		holder = nil
 	}
@@ -207,7 +208,7 @@ func (b *waitGraphBuilder) followAt(v *vertex, holder *session, l *lock, m Mode)
 func (b *waitGraphBuilder) waitForQueue(v *vertex, l *lock, m Mode) {
 	for key := v.waiter.key; ; {
 		b.step()
-		_, before, found := l.line.waiters.Before(m, key)
+		_, before, found := queue.Before(&l.line.waiters, m, key)
 		if !found {
 			return
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 )
 
@@ -53,7 +54,7 @@ func (b *waitGraphBuilder) occupancyOf(l *lock) *occupancy {
 		}
 	}
 	if l.line != nil {
-		for _, d := range l.line.lockDelays.All() {
+		for _, d := range cow.All(&l.line.lockDelays) {
 			in := &c[d.Mode]
 			in.delays++
 			if in.delay == nil || d.Until > in.delay.Until {
@@ -67,7 +68,7 @@ func (b *waitGraphBuilder) occupancyOf(l *lock) *occupancy {
 // count returns the number of grants and lock delays that match k, excluding descendants.
 func (b *waitGraphBuilder) count(k *grantsKey) int {
 	in := &b.occupancyOf(k.lock)[k.mode]
-	if own, lives := b.e.sessions.Get(k.except.Session); lives {
+	if own, lives := cow.Get(&b.e.sessions, k.except.Session); lives {
 		if g, held := k.lock.ofOwner(own, k.except.Owner); held && g.mode == k.mode {
 			return in.grants + in.delays - 1
 		}
@@ -122,7 +123,7 @@ func (b *waitGraphBuilder) below(k grantsKey) *vertex {
 	b.byGrants[k] = v
 	b.heldBelow[k.lock.path] = append(b.heldBelow[k.lock.path], v)
 	oldest, examined := grantsKey{except: k.except}, 0
-	for path, l := range b.e.locks.From(k.lock.path + "/") {
+	for path, l := range cow.From(&b.e.locks, k.lock.path+"/") {
 		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksExamined || !b.afford(&k) {
 			break
 		}
@@ -149,7 +150,7 @@ func (b *waitGraphBuilder) firstAnnounced(l *lock, k *grantsKey) (Mode, LogTime)
 		}
 	}
 	if l.line != nil {
-		for _, d := range l.line.lockDelays.All() {
+		for _, d := range cow.All(&l.line.lockDelays) {
 			if mode.Intent(d.Mode) == k.mode {
 				return d.Mode, b.e.time
 			}
@@ -215,12 +216,12 @@ func (b *waitGraphBuilder) waitingOwners() (owners []Outer, vertices map[Outer]*
 	for _, v := range b.requests {
 		b.step()
 		w := v.waiter
-		inner, lives := b.e.sessions.Get(w.session)
+		inner, lives := cow.Get(&b.e.sessions, w.session)
 		if !lives || !inner.carries(w.owner) || !b.e.fit(inner, w) {
 			continue
 		}
 		for _, o := range append(slices.Clip(inner.outers()), Outer{w.session, w.owner}) {
-			if outer, lives := b.e.sessions.Get(o.Session); !lives || outer.state == SessionExpired {
+			if outer, lives := cow.Get(&b.e.sessions, o.Session); !lives || outer.state == SessionExpired {
 				continue
 			}
 			if vertices[o] == nil {
@@ -237,7 +238,7 @@ func (b *waitGraphBuilder) waitingOwners() (owners []Outer, vertices map[Outer]*
 func (b *waitGraphBuilder) owned(owners []Outer) iter.Seq2[ownKey, Token] {
 	return func(yield func(ownKey, Token) bool) {
 		for _, o := range owners {
-			record, _ := b.e.sessions.Get(o.Session)
+			record, _ := cow.Get(&b.e.sessions, o.Session)
 			for k, token := range record.ownedFrom(ownKey{owner: o.Owner}) {
 				b.step()
 				if k.owner != o.Owner {

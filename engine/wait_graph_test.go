@@ -13,6 +13,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 )
 
@@ -231,7 +232,7 @@ func requireTrueTrees(t require.TestingT, view *FilteredView, g WaitGraph) {
 		cut = cut || l.MoreRequests > 0
 		require.True(t, view.Reads(l.Path) || l.Path == "" && len(l.Holders)+int(l.MoreHolders) == 0 && l.LockDelay == nil, "%+v", l)
 		if parent != nil {
-			s, _ := view.view.sessions.Get(parent.Session)
+			s, _ := cow.Get(&view.view.sessions, parent.Session)
 			require.Contains(t, append(slices.Clip(s.outers()), Outer{s.id, parent.Owner}), Outer{l.Holders[0].Session, l.Holders[0].Owner})
 		}
 		for _, r := range l.Requests {
@@ -256,7 +257,7 @@ func requireTrueTrees(t require.TestingT, view *FilteredView, g WaitGraph) {
 // blockedAtHiddenParent reports whether a request includes a hidden lock with a visible blocker below
 // it. In that case, the graph shows the hidden lock while Explain shows the blocker.
 func blockedAtHiddenParent(view *FilteredView, x *Explained) bool {
-	w, _ := view.view.waiting.Get(x.Waiter.ID)
+	w, _ := cow.Get(&view.view.waiting, x.Waiter.ID)
 	return slices.ContainsFunc(w.requested, func(want LockRequest) bool {
 		below := func(o Blocker) bool { return o.Mode == 0 && lockpath.Contains(want.Path, o.Path) }
 		return !view.Reads(want.Path) && slices.ContainsFunc(x.By, below)

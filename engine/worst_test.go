@@ -294,7 +294,7 @@ var worstCommands = map[string]func(c *loaded) Command{
 
 func (c *loaded) asks(session int, owner OwnerID, path string, m Mode, wait Waiting) Command {
 	a := &Acquire{Request: c.header(session), Owner: owner, Path: path, Mode: m, Wait: wait}
-	if l, found := c.e.locks.Get(path); found && l.of > 0 {
+	if l, found := cow.Get(&c.e.locks, path); found && l.of > 0 {
 		a.Mode, a.Permits, a.Of = mode.Permit, l.of/2, l.of
 	}
 	return a
@@ -327,7 +327,7 @@ func (c *loaded) enter(cmd Command) Outcome {
 // follows returns the command that the leader would propose to continue pending work, or nil if no work is due.
 func (c *loaded) follows() Command {
 	due, found := c.e.NextDue()
-	if paced := c.e.pendingChecks.Len() > 0 || c.e.recheck.next != 0 || c.e.requeued.next != 0; !found || due > c.e.Time() && !paced {
+	if paced := cow.Len(&c.e.pendingChecks) > 0 || c.e.recheck.next != 0 || c.e.requeued.next != 0; !found || due > c.e.Time() && !paced {
 		return nil
 	}
 	c.now = max(c.now, due)
@@ -351,8 +351,8 @@ func (c *loaded) countLookUps() (compared *int) {
 
 func recounted[K, V any](tree cow.Tree[K, V], compare func(a, b K) int) cow.Tree[K, V] {
 	counted := cow.New[K, V](compare)
-	for k, v := range tree.All() {
-		counted.Insert(0, k, v)
+	for k, v := range cow.All(&tree) {
+		cow.Insert(&counted, 0, k, v)
 	}
 	return counted
 }

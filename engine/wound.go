@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 	"lockstep/internal/testprobe"
 )
 
@@ -53,9 +54,9 @@ func (e *Engine) wound(w *waiter) (waits bool) {
 	}
 	slices.SortStableFunc(victims, func(a, b victim) int { return b.compare(a.seniority) })
 	for _, v := range victims {
-		switch l, _ := e.locks.Get(v.path); {
+		switch l, _ := cow.Get(&e.locks, v.path); {
 		case v.ahead != nil:
-			if ahead, waits := e.waiting.Get(v.ahead.id); waits { // a conversion may already have been canceled along with its grant
+			if ahead, waits := cow.Get(&e.waiting, v.ahead.id); waits { // a conversion may already have been canceled along with its grant
 				testprobe.Reached(testprobe.EngineWoundedAWaiter)
 				e.loseWait(ahead, EndWounded)
 			}
@@ -66,7 +67,7 @@ func (e *Engine) wound(w *waiter) (waits bool) {
 		}
 	}
 	e.settle()
-	_, waits = e.waiting.Get(w.id)
+	_, waits = cow.Get(&e.waiting, w.id)
 	return waits
 }
 
@@ -88,11 +89,11 @@ func (e *Engine) canPreempt(elder, younger SessionID, path string) bool {
 		return true
 	}
 	e.spendSteps(stepsPerWound)
-	s, lives := e.sessions.Get(elder)
+	s, lives := cow.Get(&e.sessions, elder)
 	if !lives {
 		return false // an ownerless grant cannot be part of a deadlock
 	}
-	other, _ := e.sessions.Get(younger)
+	other, _ := cow.Get(&e.sessions, younger)
 	return s.client.Principal == other.client.Principal || e.permissionsOf(s).May(authz.Force, path)
 }
 

@@ -3,7 +3,7 @@ package cow
 import "slices"
 
 // Insert adds a key, which must not be in the tree.
-func (t *Tree[K, V]) Insert(generation uint64, key K, value V) {
+func Insert[K, V any](t *Tree[K, V], generation uint64, key K, value V) {
 	if t.root == nil {
 		if t.spare != nil && t.spare.generation == generation { // otherwise a view may still read it
 			t.root, t.spare = t.spare, nil
@@ -13,18 +13,18 @@ func (t *Tree[K, V]) Insert(generation uint64, key K, value V) {
 		t.root = &node[K, V]{generation: generation, size: 1, items: []item[K, V]{{key, value}}}
 		return
 	}
-	n := t.root.own(generation)
+	n := mutableNode(t.root, generation)
 	if len(n.items) >= maxItems {
-		i, _ := n.search(t.cmp, key)
+		i, _ := searchNode(n, t.cmp, key)
 		top := &node[K, V]{generation: generation, size: n.size, kids: []*node[K, V]{n}}
-		top.split(0, generation, i == len(n.items))
+		splitChild(top, 0, generation, i == len(n.items))
 		n = top
 	}
 	t.root = n
 	appending := true // key is larger than all others
 	for {
 		n.size++
-		i, found := n.search(t.cmp, key)
+		i, found := searchNode(n, t.cmp, key)
 		if found {
 			panic("cow: inserting a duplicate key")
 		}
@@ -36,10 +36,10 @@ func (t *Tree[K, V]) Insert(generation uint64, key K, value V) {
 			n.items = slices.Insert(withCapacity(n.items, 1), i, item[K, V]{key, value})
 			return
 		}
-		kid := n.ownKid(i, generation)
+		kid := mutableChild(n, i, generation)
 		if len(kid.items) >= maxItems {
-			at, _ := kid.search(t.cmp, key)
-			n.split(i, generation, at == len(kid.items))
+			at, _ := searchNode(kid, t.cmp, key)
+			splitChild(n, i, generation, at == len(kid.items))
 			if t.cmp(n.items[i].key, key) < 0 {
 				i++
 			}
@@ -60,9 +60,9 @@ func withCapacity[T any](items []T, n int) []T {
 	return append(slices.Grow([]T(nil), size), items...)
 }
 
-// split splits the i-th child, which must be full. n must be writable. If rightEdge is set, the left
+// splitChild splits the i-th child, which must be full. n must be writable. If rightEdge is set, the left
 // node stays nearly full, because ascending inserts will not add to it again.
-func (n *node[K, V]) split(i int, generation uint64, rightEdge bool) {
+func splitChild[K, V any](n *node[K, V], i int, generation uint64, rightEdge bool) {
 	left := n.kids[i]
 	at := minItems
 	if rightEdge {
@@ -80,14 +80,14 @@ func (n *node[K, V]) split(i int, generation uint64, rightEdge bool) {
 		clear(left.kids[at+1:])
 		left.kids = left.kids[:at+1]
 	}
-	right.count()
+	recountSize(right)
 	left.size -= right.size + 1
 	n.items = slices.Insert(withCapacity(n.items, 1), i, middle)
 	n.kids = slices.Insert(n.kids, i+1, right)
 }
 
-// count computes size from the items and the children.
-func (n *node[K, V]) count() {
+// recountSize computes size from the items and the children.
+func recountSize[K, V any](n *node[K, V]) {
 	n.size = len(n.items)
 	for _, k := range n.kids {
 		n.size += k.size
@@ -95,13 +95,13 @@ func (n *node[K, V]) count() {
 }
 
 // Replace changes the value of a key, which must be in the tree.
-func (t *Tree[K, V]) Replace(generation uint64, key K, value V) {
+func Replace[K, V any](t *Tree[K, V], generation uint64, key K, value V) {
 	if t.root == nil {
 		panic("cow: replacing in an empty tree")
 	}
-	t.root = t.root.own(generation)
+	t.root = mutableNode(t.root, generation)
 	for n := t.root; ; {
-		i, found := n.search(t.cmp, key)
+		i, found := searchNode(n, t.cmp, key)
 		if found {
 			n.items[i].value = value
 			return
@@ -109,32 +109,32 @@ func (t *Tree[K, V]) Replace(generation uint64, key K, value V) {
 		if len(n.kids) == 0 {
 			panic("cow: replacing a missing key")
 		}
-		n = n.ownKid(i, generation)
+		n = mutableChild(n, i, generation)
 	}
 }
 
 // Delete removes a key, which must be in the tree.
-func (t *Tree[K, V]) Delete(generation uint64, key K) {
+func Delete[K, V any](t *Tree[K, V], generation uint64, key K) {
 	if t.root == nil {
 		panic("cow: deleting from an empty tree")
 	}
-	n := t.root.own(generation)
+	n := mutableNode(t.root, generation)
 	t.root = n
-	n.delete(t.cmp, generation, key)
+	deleteFromSubtree(n, t.cmp, generation, key)
 	if len(n.items) == 0 {
-		t.root = n.childAt(0)
+		t.root = childAt(n, 0)
 		if t.root == nil {
 			t.spare = n
 		}
 	}
 }
 
-// delete removes key from the subtree rooted at n, which must be writable. It grows underfull nodes on the way
+// deleteFromSubtree removes key from the subtree rooted at n, which must be writable. It grows underfull nodes on the way
 // down so that no rebalancing is needed afterward. Each visited node then has at least two items and can spare
 // one for the deletion or a merge. Nodes at the right edge may start with only one item (see split).
-func (n *node[K, V]) delete(cmp func(a, b K) int, generation uint64, key K) {
+func deleteFromSubtree[K, V any](n *node[K, V], cmp func(a, b K) int, generation uint64, key K) {
 	for {
-		i, found := n.search(cmp, key)
+		i, found := searchNode(n, cmp, key)
 		if len(n.kids) == 0 {
 			if !found {
 				panic("cow: deleting a missing key")
@@ -144,13 +144,13 @@ func (n *node[K, V]) delete(cmp func(a, b K) int, generation uint64, key K) {
 			return
 		}
 		if len(n.kids[i].items) <= minItems {
-			n.grow(i, generation)
-			i, found = n.search(cmp, key) // items have moved
+			growChild(n, i, generation)
+			i, found = searchNode(n, cmp, key) // items have moved
 		}
 		n.size--
-		kid := n.ownKid(i, generation)
+		kid := mutableChild(n, i, generation)
 		if found {
-			n.items[i] = kid.popMax(generation)
+			n.items[i] = popMax(kid, generation)
 			return
 		}
 		n = kid
@@ -158,7 +158,7 @@ func (n *node[K, V]) delete(cmp func(a, b K) int, generation uint64, key K) {
 }
 
 // popMax removes and returns the largest item in the subtree. n must be writable.
-func (n *node[K, V]) popMax(generation uint64) item[K, V] {
+func popMax[K, V any](n *node[K, V], generation uint64) item[K, V] {
 	for {
 		if len(n.kids) == 0 {
 			last := len(n.items) - 1
@@ -168,29 +168,29 @@ func (n *node[K, V]) popMax(generation uint64) item[K, V] {
 			return top
 		}
 		if i := len(n.kids) - 1; len(n.kids[i].items) <= minItems {
-			n.grow(i, generation)
+			growChild(n, i, generation)
 		}
 		n.size--
-		n = n.ownKid(len(n.kids)-1, generation)
+		n = mutableChild(n, len(n.kids)-1, generation)
 	}
 }
 
-// grow adds an item to the i-th child by borrowing from a sibling or merging with one. n must be writable.
-func (n *node[K, V]) grow(i int, generation uint64) {
+// growChild adds an item to the i-th child by borrowing from a sibling or merging with one. n must be writable.
+func growChild[K, V any](n *node[K, V], i int, generation uint64) {
 	switch {
 	case i > 0 && len(n.kids[i-1].items) > minItems:
-		n.takeFromLeft(i, generation)
+		takeFromLeft(n, i, generation)
 	case i < len(n.items) && len(n.kids[i+1].items) > minItems:
-		n.takeFromRight(i, generation)
+		takeFromRight(n, i, generation)
 	case i < len(n.items):
-		n.merge(i, generation)
+		mergeChildren(n, i, generation)
 	default:
-		n.merge(i-1, generation)
+		mergeChildren(n, i-1, generation)
 	}
 }
 
-func (n *node[K, V]) takeFromLeft(i int, generation uint64) {
-	kid, left := n.ownKid(i, generation), n.ownKid(i-1, generation)
+func takeFromLeft[K, V any](n *node[K, V], i int, generation uint64) {
+	kid, left := mutableChild(n, i, generation), mutableChild(n, i-1, generation)
 	last := len(left.items) - 1
 	kid.items = slices.Insert(withCapacity(kid.items, 1), 0, n.items[i-1])
 	n.items[i-1] = left.items[last]
@@ -206,8 +206,8 @@ func (n *node[K, V]) takeFromLeft(i int, generation uint64) {
 	left.size -= moved
 }
 
-func (n *node[K, V]) takeFromRight(i int, generation uint64) {
-	kid, right := n.ownKid(i, generation), n.ownKid(i+1, generation)
+func takeFromRight[K, V any](n *node[K, V], i int, generation uint64) {
+	kid, right := mutableChild(n, i, generation), mutableChild(n, i+1, generation)
 	kid.items = append(withCapacity(kid.items, 1), n.items[i])
 	n.items[i] = right.items[0]
 	right.items = slices.Delete(right.items, 0, 1)
@@ -221,9 +221,9 @@ func (n *node[K, V]) takeFromRight(i int, generation uint64) {
 	right.size -= moved
 }
 
-// merge combines children i and i+1 and the item that separates them.
-func (n *node[K, V]) merge(i int, generation uint64) {
-	left, right := n.ownKid(i, generation), n.kids[i+1]
+// mergeChildren combines children i and i+1 and the item that separates them.
+func mergeChildren[K, V any](n *node[K, V], i int, generation uint64) {
+	left, right := mutableChild(n, i, generation), n.kids[i+1]
 	left.items = append(withCapacity(left.items, 1+len(right.items)), n.items[i])
 	left.items = append(left.items, right.items...)
 	left.kids = append(left.kids, right.kids...)

@@ -45,7 +45,7 @@ type node[K, V any] struct {
 func New[K, V any](cmp func(a, b K) int) Tree[K, V] { return Tree[K, V]{cmp: cmp} }
 
 // Len returns the number of items.
-func (t *Tree[K, V]) Len() int {
+func Len[K, V any](t *Tree[K, V]) int {
 	if t.root == nil {
 		return 0
 	}
@@ -53,40 +53,40 @@ func (t *Tree[K, V]) Len() int {
 }
 
 // Get returns the value stored under key.
-func (t *Tree[K, V]) Get(key K) (V, bool) {
+func Get[K, V any](t *Tree[K, V], key K) (V, bool) {
 	for n := t.root; n != nil; {
-		i, found := n.search(t.cmp, key)
+		i, found := searchNode(n, t.cmp, key)
 		if found {
 			return n.items[i].value, true
 		}
-		n = n.childAt(i)
+		n = childAt(n, i)
 	}
 	var none V
 	return none, false
 }
 
 // Rank returns the number of items with smaller keys.
-func (t *Tree[K, V]) Rank(key K) int {
+func Rank[K, V any](t *Tree[K, V], key K) int {
 	rank := 0
 	for n := t.root; n != nil; {
-		i, found := n.search(t.cmp, key)
+		i, found := searchNode(n, t.cmp, key)
 		rank += i
 		for k := range min(i, len(n.kids)) {
 			rank += n.kids[k].size
 		}
 		if found {
-			if k := n.childAt(i); k != nil {
+			if k := childAt(n, i); k != nil {
 				rank += k.size
 			}
 			return rank
 		}
-		n = n.childAt(i)
+		n = childAt(n, i)
 	}
 	return rank
 }
 
 // Min returns the item with the smallest key.
-func (t *Tree[K, V]) Min() (key K, value V, found bool) {
+func Min[K, V any](t *Tree[K, V]) (key K, value V, found bool) {
 	if t.root == nil {
 		return key, value, false
 	}
@@ -98,17 +98,17 @@ func (t *Tree[K, V]) Min() (key K, value V, found bool) {
 }
 
 // Max returns the item with the largest key.
-func (t *Tree[K, V]) Max() (key K, value V, found bool) {
+func Max[K, V any](t *Tree[K, V]) (key K, value V, found bool) {
 	if t.root == nil {
 		return key, value, false
 	}
-	return t.root.last()
+	return lastItem(t.root)
 }
 
 // Before returns the item with the largest key that is smaller than key.
-func (t *Tree[K, V]) Before(key K) (last K, value V, found bool) {
+func Before[K, V any](t *Tree[K, V], key K) (last K, value V, found bool) {
 	for n := t.root; n != nil; {
-		i, here := n.search(t.cmp, key)
+		i, here := searchNode(n, t.cmp, key)
 		if i > 0 {
 			last = n.items[i-1].key
 			value = n.items[i-1].value
@@ -116,15 +116,15 @@ func (t *Tree[K, V]) Before(key K) (last K, value V, found bool) {
 		}
 		if here && len(n.kids) > 0 {
 			// All items of this child lie between the previous item and the key.
-			return n.kids[i].last()
+			return lastItem(n.kids[i])
 		}
-		n = n.childAt(i)
+		n = childAt(n, i)
 	}
 	return last, value, found
 }
 
-// last returns the subtree's largest item.
-func (n *node[K, V]) last() (key K, value V, found bool) {
+// lastItem returns the subtree's largest item.
+func lastItem[K, V any](n *node[K, V]) (key K, value V, found bool) {
 	for len(n.kids) > 0 {
 		n = n.kids[len(n.kids)-1]
 	}
@@ -132,9 +132,9 @@ func (n *node[K, V]) last() (key K, value V, found bool) {
 	return i.key, i.value, true
 }
 
-// search returns the index of key among the node's items, or the index at which it would be
+// searchNode returns the index of key among the node's items, or the index at which it would be
 // inserted.
-func (n *node[K, V]) search(cmp func(a, b K) int, key K) (int, bool) {
+func searchNode[K, V any](n *node[K, V], cmp func(a, b K) int, key K) (int, bool) {
 	low, high := 0, len(n.items)
 	for low < high {
 		mid := int(uint(low+high) >> 1)
@@ -151,15 +151,15 @@ func (n *node[K, V]) search(cmp func(a, b K) int, key K) (int, bool) {
 }
 
 // childAt returns the i-th child, or nil in a leaf.
-func (n *node[K, V]) childAt(i int) *node[K, V] {
+func childAt[K, V any](n *node[K, V], i int) *node[K, V] {
 	if len(n.kids) == 0 {
 		return nil
 	}
 	return n.kids[i]
 }
 
-// own returns a version of n that is writable in the given generation, cloning it if necessary.
-func (n *node[K, V]) own(generation uint64) *node[K, V] {
+// mutableNode returns a version of n that is writable in the given generation, cloning it if necessary.
+func mutableNode[K, V any](n *node[K, V], generation uint64) *node[K, V] {
 	if n.generation == generation {
 		return n
 	}
@@ -175,9 +175,9 @@ func (n *node[K, V]) own(generation uint64) *node[K, V] {
 	return c
 }
 
-// ownKid makes the i-th child writable and returns it. n must already be writable.
-func (n *node[K, V]) ownKid(i int, generation uint64) *node[K, V] {
-	k := n.kids[i].own(generation)
+// mutableChild makes the i-th child writable and returns it. n must already be writable.
+func mutableChild[K, V any](n *node[K, V], i int, generation uint64) *node[K, V] {
+	k := mutableNode(n.kids[i], generation)
 	n.kids[i] = k
 	return k
 }

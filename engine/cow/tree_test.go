@@ -37,26 +37,26 @@ func check(t require.TestingT, tree Tree[int, int]) (keys []int) {
 	if tree.root != nil {
 		visit(tree.root, 0)
 	}
-	for k := range tree.All() {
+	for k := range All(&tree) {
 		keys = append(keys, k)
 	}
 	require.True(t, slices.IsSorted(keys))
-	require.Len(t, keys, tree.Len())
+	require.Len(t, keys, Len(&tree))
 	return keys
 }
 
 func TestEmptyTree(t *testing.T) {
 	tree := New[int, int](cmp.Compare[int])
-	_, found := tree.Get(1)
+	_, found := Get(&tree, 1)
 	assert.False(t, found)
-	_, _, found = tree.Min()
+	_, _, found = Min(&tree)
 	assert.False(t, found)
-	_, _, found = tree.Max()
+	_, _, found = Max(&tree)
 	assert.False(t, found)
-	assert.Zero(t, tree.Len())
-	assert.Zero(t, tree.Rank(7))
+	assert.Zero(t, Len(&tree))
+	assert.Zero(t, Rank(&tree, 7))
 	assert.Empty(t, check(t, tree))
-	for range tree.From(3) {
+	for range From(&tree, 3) {
 		t.Fatal("nothing to walk")
 	}
 }
@@ -64,20 +64,20 @@ func TestEmptyTree(t *testing.T) {
 // When a tree becomes empty, its last leaf must not be reused if a view can still read it.
 func TestViewsSurviveEmptyingTree(t *testing.T) {
 	tree := New[int, int](cmp.Compare[int])
-	tree.Insert(1, 1, 10)
+	Insert(&tree, 1, 1, 10)
 	one := tree
-	tree.Delete(2, 1)
+	Delete(&tree, 2, 1)
 	none := tree
-	tree.Insert(3, 2, 20)
+	Insert(&tree, 3, 2, 20)
 	two := tree
-	tree.Delete(4, 2)
-	tree.Insert(4, 3, 30)
+	Delete(&tree, 4, 2)
+	Insert(&tree, 4, 3, 30)
 	for want, view := range map[int]*Tree[int, int]{1: &one, 2: &two, 3: &tree} {
 		assert.Equal(t, []int{want}, check(t, *view))
-		value, _ := view.Get(want)
+		value, _ := Get(view, want)
 		assert.Equal(t, 10*want, value)
 	}
-	assert.Zero(t, none.Len())
+	assert.Zero(t, Len(&none))
 }
 
 func TestOrdersOfInsertionAndDeletion(t *testing.T) {
@@ -92,11 +92,11 @@ func TestOrdersOfInsertionAndDeletion(t *testing.T) {
 			t.Run(fmt.Sprintf("%s in, %s out", in, out), func(t *testing.T) {
 				tree := New[int, int](cmp.Compare[int])
 				for i := range n {
-					tree.Insert(0, inOrder(i), i)
+					Insert(&tree, 0, inOrder(i), i)
 				}
 				require.Len(t, check(t, tree), n)
 				for i := range n {
-					tree.Delete(0, outOrder(i))
+					Delete(&tree, 0, outOrder(i))
 					if i%500 == 0 {
 						require.Len(t, check(t, tree), n-i-1)
 					}
@@ -111,7 +111,7 @@ func TestAscendingInsertionFillsTheNodes(t *testing.T) {
 	tree := New[int, int](cmp.Compare[int])
 	const n = 10_000
 	for i := range n {
-		tree.Insert(0, i, i)
+		Insert(&tree, 0, i, i)
 	}
 	leaves := 0
 	var visit func(nd *node[int, int])
@@ -129,13 +129,13 @@ func TestAscendingInsertionFillsTheNodes(t *testing.T) {
 
 func TestMisusePanics(t *testing.T) {
 	tree := New[int, int](cmp.Compare[int])
-	assert.Panics(t, func() { tree.Replace(0, 1, 1) })
-	assert.Panics(t, func() { tree.Delete(0, 1) })
-	tree.Insert(1, 1, 1)
-	assert.Panics(t, func() { tree.Insert(1, 1, 1) })
-	assert.Panics(t, func() { tree.Replace(1, 2, 1) })
-	assert.Panics(t, func() { tree.Delete(1, 2) })
-	assert.Panics(t, func() { tree.Insert(0, 2, 1) }, "generations do not go back")
+	assert.Panics(t, func() { Replace(&tree, 0, 1, 1) })
+	assert.Panics(t, func() { Delete(&tree, 0, 1) })
+	Insert(&tree, 1, 1, 1)
+	assert.Panics(t, func() { Insert(&tree, 1, 1, 1) })
+	assert.Panics(t, func() { Replace(&tree, 1, 2, 1) })
+	assert.Panics(t, func() { Delete(&tree, 1, 2) })
+	assert.Panics(t, func() { Insert(&tree, 0, 2, 1) }, "generations do not go back")
 }
 
 // The tree must behave like a sorted map, and views of earlier generations must never change.
@@ -159,13 +159,13 @@ func TestProp_TreeAndViewsMatchMap(t *testing.T) {
 				_, found := model[k]
 				switch {
 				case found && grow:
-					tree.Replace(generation, k, i)
+					Replace(&tree, generation, k, i)
 					model[k] = i
 				case found:
-					tree.Delete(generation, k)
+					Delete(&tree, generation, k)
 					delete(model, k)
 				case grow:
-					tree.Insert(generation, k, i)
+					Insert(&tree, generation, k, i)
 					model[k] = i
 				}
 			}
@@ -180,28 +180,28 @@ func TestProp_TreeAndViewsMatchMap(t *testing.T) {
 			keys := check(t, v.tree)
 			require.Len(t, keys, len(v.want))
 			for i, k := range keys {
-				got, found := v.tree.Get(k)
+				got, found := Get(&v.tree, k)
 				require.True(t, found)
 				require.Equal(t, v.want[k], got)
-				require.Equal(t, i, v.tree.Rank(k))
+				require.Equal(t, i, Rank(&v.tree, k))
 			}
 			from := rapid.IntRange(-1, space).Draw(t, "from")
 			var tail []int
-			for k := range v.tree.From(from) {
+			for k := range From(&v.tree, from) {
 				tail = append(tail, k)
 			}
 			at, _ := slices.BinarySearch(keys, from)
 			require.Equal(t, len(keys)-at, len(tail))
 			require.True(t, slices.Equal(keys[at:], tail))
-			require.Equal(t, at, v.tree.Rank(from))
-			before, _, found := v.tree.Before(from)
+			require.Equal(t, at, Rank(&v.tree, from))
+			before, _, found := Before(&v.tree, from)
 			require.Equal(t, at > 0, found)
 			if found {
 				require.Equal(t, keys[at-1], before)
 			}
 			if len(keys) > 0 {
-				low, _, _ := v.tree.Min()
-				high, _, _ := v.tree.Max()
+				low, _, _ := Min(&v.tree)
+				high, _, _ := Max(&v.tree)
 				require.Equal(t, keys[0], low)
 				require.Equal(t, keys[len(keys)-1], high)
 			}
@@ -212,11 +212,11 @@ func TestProp_TreeAndViewsMatchMap(t *testing.T) {
 func TestWalkStopsEarly(t *testing.T) {
 	tree := New[string, int](strings.Compare)
 	for i := range 1000 {
-		tree.Insert(0, fmt.Sprintf("%04d", i), i)
+		Insert(&tree, 0, fmt.Sprintf("%04d", i), i)
 	}
 	for _, stop := range []int{0, 46, 47, 500, 999} {
 		n := 0
-		for range tree.All() {
+		for range All(&tree) {
 			if n == stop {
 				break
 			}
@@ -224,7 +224,7 @@ func TestWalkStopsEarly(t *testing.T) {
 		}
 		assert.Equal(t, stop, n)
 		n = 0
-		for _, v := range tree.From("0000") {
+		for _, v := range From(&tree, "0000") {
 			require.Equal(t, n, v)
 			if n == stop {
 				break
@@ -239,26 +239,26 @@ func TestWalkStopsEarly(t *testing.T) {
 func TestWalkViewDuringWrites(t *testing.T) {
 	tree := New[int, int](cmp.Compare[int])
 	for i := range 3000 {
-		tree.Insert(0, i, 0)
+		Insert(&tree, 0, i, 0)
 	}
 	var wg sync.WaitGroup
 	for generation := uint64(1); generation < 20; generation++ {
 		view := tree
-		want := tree.Len()
+		want := Len(&tree)
 		wg.Go(func() {
 			n := 0
-			for range view.All() {
+			for range All(&view) {
 				n++
 			}
 			assert.Equal(t, want, n)
 		})
 		for i := range 100 {
-			tree.Replace(generation, i*29%1000+1500, i)
-			tree.Delete(generation, int(generation-1)*100%1000+i)
+			Replace(&tree, generation, i*29%1000+1500, i)
+			Delete(&tree, generation, int(generation-1)*100%1000+i)
 		}
 		if generation%10 == 0 {
 			for i := range 1000 {
-				tree.Insert(generation, i, 1)
+				Insert(&tree, generation, i, 1)
 			}
 		}
 	}
@@ -274,7 +274,7 @@ func BenchmarkInsertDelete(b *testing.B) {
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		k := keys[i*61%len(keys)]
-		tree.Insert(0, k, i)
-		tree.Delete(0, k)
+		Insert(&tree, 0, k, i)
+		Delete(&tree, 0, k)
 	}
 }

@@ -8,7 +8,8 @@ import (
 )
 
 // Line is the wait queue for one lock. It holds both direct requests and intents from requests for
-// descendants. Like cow.Tree, it can be copied to create a read-only view.
+// descendants. Like cow.Tree, it can be copied to create a read-only view. It has no methods for the
+// reason given in package cow.
 type Line[W any] struct {
 	tree cow.Tree[Key, place[W]]
 	// modes indexes the requests by mode, so conflicts can be found by checking the first request in each.
@@ -30,29 +31,29 @@ func New[W any]() Line[W] {
 }
 
 // Len returns the number of requests.
-func (l *Line[W]) Len() int { return l.tree.Len() }
+func Len[W any](l *Line[W]) int { return cow.Len(&l.tree) }
 
 // Enter adds a request to the queue. The key k must not already be in use.
-func (l *Line[W]) Enter(generation uint64, k Key, m mode.Mode, request W) {
-	l.tree.Insert(generation, k, place[W]{m, request})
-	l.modes[m].Insert(generation, k, request)
+func Enter[W any](l *Line[W], generation uint64, k Key, m mode.Mode, request W) {
+	cow.Insert(&l.tree, generation, k, place[W]{m, request})
+	cow.Insert(&l.modes[m], generation, k, request)
 }
 
 // Leave removes the request with key k, which must exist.
-func (l *Line[W]) Leave(generation uint64, k Key) {
-	p, _ := l.tree.Get(k)
-	l.tree.Delete(generation, k)
-	l.modes[p.mode].Delete(generation, k)
+func Leave[W any](l *Line[W], generation uint64, k Key) {
+	p, _ := cow.Get(&l.tree, k)
+	cow.Delete(&l.tree, generation, k)
+	cow.Delete(&l.modes[p.mode], generation, k)
 }
 
 // Ahead returns the number of requests queued ahead of k.
-func (l *Line[W]) Ahead(k Key) int { return l.tree.Rank(k) }
+func Ahead[W any](l *Line[W], k Key) int { return cow.Rank(&l.tree, k) }
 
 // ModesAhead returns the modes of the requests queued ahead of k.
-func (l *Line[W]) ModesAhead(k Key) mode.Set {
+func ModesAhead[W any](l *Line[W], k Key) mode.Set {
 	var ahead mode.Set
 	for m := range l.modes {
-		if first, _, found := l.modes[m].Min(); found && first.Compare(k) < 0 {
+		if first, _, found := cow.Min(&l.modes[m]); found && first.Compare(k) < 0 {
 			ahead = ahead.With(mode.Mode(m))
 		}
 	}
@@ -60,10 +61,10 @@ func (l *Line[W]) ModesAhead(k Key) mode.Set {
 }
 
 // Modes returns the modes of all requests.
-func (l *Line[W]) Modes() mode.Set {
+func Modes[W any](l *Line[W]) mode.Set {
 	var all mode.Set
 	for m := range l.modes {
-		if l.modes[m].Len() > 0 {
+		if cow.Len(&l.modes[m]) > 0 {
 			all = all.With(mode.Mode(m))
 		}
 	}
@@ -71,9 +72,9 @@ func (l *Line[W]) Modes() mode.Set {
 }
 
 // All yields the requests in order.
-func (l *Line[W]) All() iter.Seq2[Key, W] {
+func All[W any](l *Line[W]) iter.Seq2[Key, W] {
 	return func(yield func(Key, W) bool) {
-		for k, p := range l.tree.All() {
+		for k, p := range cow.All(&l.tree) {
 			if !yield(k, p.request) {
 				return
 			}
@@ -82,21 +83,21 @@ func (l *Line[W]) All() iter.Seq2[Key, W] {
 }
 
 // First returns the first request.
-func (l *Line[W]) First() (W, bool) {
-	_, p, found := l.tree.Min()
+func First[W any](l *Line[W]) (W, bool) {
+	_, p, found := cow.Min(&l.tree)
 	return p.request, found
 }
 
 // Get returns the request with key k.
-func (l *Line[W]) Get(k Key) (W, bool) {
-	p, found := l.tree.Get(k)
+func Get[W any](l *Line[W], k Key) (W, bool) {
+	p, found := cow.Get(&l.tree, k)
 	return p.request, found
 }
 
 // InMode yields the requests in mode m that are queued ahead of the given key, in queue order.
-func (l *Line[W]) InMode(m mode.Mode, before Key) iter.Seq[W] {
+func InMode[W any](l *Line[W], m mode.Mode, before Key) iter.Seq[W] {
 	return func(yield func(W) bool) {
-		for k, request := range l.modes[m].All() {
+		for k, request := range cow.All(&l.modes[m]) {
 			if k.Compare(before) >= 0 || !yield(request) {
 				return
 			}
@@ -105,6 +106,6 @@ func (l *Line[W]) InMode(m mode.Mode, before Key) iter.Seq[W] {
 }
 
 // Before returns the last request in mode m that is queued ahead of k.
-func (l *Line[W]) Before(m mode.Mode, k Key) (last Key, request W, found bool) {
-	return l.modes[m].Before(k)
+func Before[W any](l *Line[W], m mode.Mode, k Key) (last Key, request W, found bool) {
+	return cow.Before(&l.modes[m], k)
 }

@@ -95,18 +95,18 @@ func TestBlockersMatchAdmit(t *testing.T) {
 
 func TestEmptyLine(t *testing.T) {
 	l := New[string]()
-	assert.Zero(t, l.Len())
-	assert.Zero(t, l.ModesAhead(Key{Rank: 9, Waiter: 9}))
-	_, found := l.Get(Key{Rank: 1, Waiter: 1})
+	assert.Zero(t, Len(&l))
+	assert.Zero(t, ModesAhead(&l, Key{Rank: 9, Waiter: 9}))
+	_, found := Get(&l, Key{Rank: 1, Waiter: 1})
 	assert.False(t, found)
 }
 
 func TestAllStopsEarly(t *testing.T) {
 	l := New[int]()
 	for i := range 5 {
-		l.Enter(0, Key{Rank: int64(i)}, mode.Shared, i)
+		Enter(&l, 0, Key{Rank: int64(i)}, mode.Shared, i)
 	}
-	for k, r := range l.All() {
+	for k, r := range All(&l) {
 		assert.Equal(t, k.Rank, int64(r))
 		if r == 3 {
 			break
@@ -131,24 +131,24 @@ func TestProp_LineIsASortedList(t *testing.T) {
 				key: Key{Front: rapid.IntRange(0, 9).Draw(t, "front") == 0, Rank: rapid.Int64Range(0, 9).Draw(t, "rank"), Waiter: uint64(i)},
 				m:   modes.Draw(t, "mode"),
 			}
-			l.Enter(1, r.key, r.m, r)
+			Enter(&l, 1, r.key, r.m, r)
 			line = append(line, r)
 		}
 		slices.SortFunc(line, func(a, b request) int { return a.key.Compare(b.key) })
 		for len(line) > 0 && rapid.IntRange(0, 3).Draw(t, "leave") > 0 {
 			i := rapid.IntRange(0, len(line)-1).Draw(t, "who")
-			l.Leave(1, line[i].key)
+			Leave(&l, 1, line[i].key)
 			line = slices.Delete(line, i, i+1)
 		}
-		require.Equal(t, len(line), l.Len())
+		require.Equal(t, len(line), Len(&l))
 		for i, r := range line {
 			var ahead mode.Set
 			for _, before := range line[:i] {
 				ahead = ahead.With(before.m)
 			}
-			require.Equal(t, i, l.Ahead(r.key))
-			require.Equal(t, ahead, l.ModesAhead(r.key))
-			found, ok := l.Get(r.key)
+			require.Equal(t, i, Ahead(&l, r.key))
+			require.Equal(t, ahead, ModesAhead(&l, r.key))
+			found, ok := Get(&l, r.key)
 			require.True(t, ok)
 			require.Equal(t, r, found)
 			for m := range mode.All.All() {
@@ -159,15 +159,15 @@ func TestProp_LineIsASortedList(t *testing.T) {
 						before = append(before, other)
 					}
 				}
-				require.Equal(t, before, slices.Collect(l.InMode(m, r.key)))
-				_, last, some := l.Before(m, r.key)
+				require.Equal(t, before, slices.Collect(InMode(&l, m, r.key)))
+				_, last, some := Before(&l, m, r.key)
 				require.Equal(t, slices.ContainsFunc(line[:i], inMode), some)
 				if some {
 					require.Equal(t, m, last.m)
 					require.NotContains(t, modesBetween(line, last.key, r.key), m)
 				}
 			}
-			for first := range l.InMode(r.m, Key{Rank: 10}) {
+			for first := range InMode(&l, r.m, Key{Rank: 10}) {
 				require.Equal(t, r.m, first.m)
 				break
 			}
