@@ -63,11 +63,8 @@ fmt: $(LINTER) $(BUF) ## format Go and protobuf
 	$(LINTER) fmt ./...
 	$(BUF) format -w
 
-# The linter opens source files by the absolute paths in cgo's output. With -trimpath, that output may
-# be cached from a checkout that no longer exists, so give our cgo package a cache key per checkout.
-CGO_CACHE_KEY = -gcflags=lockstep/cmd/lockstep/internal/sigignore=-D=$(firstword $(shell pwd | cksum))
 lint: tidy-check proto-lint $(LINTER) ## run the linters
-	GOFLAGS="$$($(GO) env GOFLAGS) $(CGO_CACHE_KEY)" $(LINTER) run --allow-parallel-runners ./...
+	$(LINTER) run --allow-parallel-runners ./...
 
 generate: $(BUF) ## regenerate code after changing a .proto file or an engine command
 	$(BUF) generate

@@ -7,7 +7,6 @@ import (
 
 	_ "lockstep/cmd/lockstep/internal/fdlimit" // report a low open file limit instead of crashing
 	"lockstep/cmd/lockstep/internal/guard"
-	_ "lockstep/cmd/lockstep/internal/sigignore" // signals that the caller ignores stay ignored
 )
 
 func main() {

@@ -10,8 +10,6 @@ import (
 	"syscall"
 	"time"
 	"unsafe"
-
-	_ "lockstep/cmd/lockstep/internal/sigignore" // the guard ignores the same signals
 )
 
 // guardName is the guard's argv[0], which init uses to detect that it is running as the guard.

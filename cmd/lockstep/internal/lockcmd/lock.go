@@ -434,9 +434,6 @@ func warnIfExpiring(conn *cli.Connector, out cli.Output, now time.Time) {
 // catchSIGPIPE catches SIGPIPE until stop is called, so that a write to a closed pipe fails and this process can still
 // release its locks. Child processes are not affected.
 func catchSIGPIPE() (stop func()) {
-	if signal.Ignored(syscall.SIGPIPE) {
-		return func() {}
-	}
 	broken := make(chan os.Signal, 1)
 	signal.Notify(broken, syscall.SIGPIPE)
 	return func() { signal.Stop(broken) }
