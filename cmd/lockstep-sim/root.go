@@ -57,7 +57,6 @@ any machine. Native runs (--native, hunt) are faster, but goroutine scheduling v
   check     check and visualize a saved history
   plans     run stored plans, or check the coverage marks that they claim
   mutants   check that the oracles catch every mutant
-  mutation  run mutation testing against the simulator and unit tests
   chaos     run a plan on real processes
 
 The last line of a run is seed=N digest=HEX verdict=WORD. For a swarm, use -o json.
@@ -89,7 +88,7 @@ Exit codes:
 	flags.IntVar(&a.workers, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
 	root.AddCommand(a.swarmCommand(), a.huntCommand(), a.runCommand(),
 		a.generateCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
-		a.mutantsCommand(), a.mutationCommand(), a.benchCommand(), a.kindsCommand(), a.marksCommand())
+		a.mutantsCommand(), a.benchCommand(), a.kindsCommand(), a.marksCommand())
 	root.AddCommand(a.chaosCommands()...)
 	version.AddTo(root, "Prints the lockstep-sim version and the Go version it was built with.", noArguments)
 	return root

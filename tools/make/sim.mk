@@ -9,7 +9,7 @@ NATIVE := $(BIN)/world.test
 SIM_COMMAND = $(if $(SEED),run --seed $(SEED),swarm $(if $(SEEDS),--seeds $(SEEDS),--within 75s --transport plain --no-gates))
 
 .PHONY: guest native chaos-node wasip1 sim-ci sim-replay plans hunt sim-coverage reaches admit holds history wazero chaos-plans
-.PHONY: mutants mutants-operator mutants-tla mutants-chaos mutant-guest mutation
+.PHONY: mutants mutants-operator mutants-tla mutants-chaos mutant-guest
 
 guest: ## build the simulation for WebAssembly, where runs replay exactly
 	@$(SCRIPTS)/build-sim.sh guest
@@ -90,7 +90,3 @@ mutants-chaos: simulator ## check that the oracles catch a mutant in real proces
 
 mutant-guest: ## build the WebAssembly simulation for lockstep-sim --with-mutant
 	@$(SCRIPTS)/build-sim.sh guest --mutants
-
-mutation: simulator ## measure how many mechanical code changes are detected (SAMPLE=50, SEED, TIME, RUN)
-	@exec $(SIM) mutation $(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(if $(TIME),--time $(TIME)) \
-	  $(if $(RUN),--run '$(RUN)') $(SIM_ARGS)
