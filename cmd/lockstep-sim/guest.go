@@ -15,6 +15,7 @@ import (
 	"lockstep/sim/checker"
 	"lockstep/sim/host"
 	"lockstep/sim/swarm"
+	"lockstep/sim/wasm"
 )
 
 const (
@@ -43,7 +44,7 @@ func (a *app) findProgram(path, file string) (string, error) {
 }
 
 // host loads the WebAssembly guest, compiling it if it is not cached.
-func (a *app) host(ctx context.Context) (*host.Host, error) {
+func (a *app) host(ctx context.Context) (*wasm.Host, error) {
 	path, err := a.findProgram(cmp.Or(a.guest, os.Getenv(guestVariable)), guestFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		target := "guest"
@@ -57,7 +58,7 @@ func (a *app) host(ctx context.Context) (*host.Host, error) {
 		return nil, err
 	}
 	defer a.reportCompiling()()
-	return host.New(ctx, code, cmp.Or(a.cache, os.Getenv(cacheVariable), host.CacheDir()))
+	return wasm.New(ctx, code, cmp.Or(a.cache, os.Getenv(cacheVariable), wasm.CacheDir()))
 }
 
 // reportCompiling prints progress until stop is called. Loading a cached guest is too quick to be reported.

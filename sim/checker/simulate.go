@@ -17,15 +17,12 @@ import (
 	"lockstep/sim/runner"
 )
 
-// Machine runs a simulation. It is implemented by host.Host and host.Native.
+// Machine runs a simulation. It is implemented by wasm.Host and host.Native.
 type Machine interface {
 	Run(ctx context.Context, r host.Run) (host.Outcome, error)
 }
 
-var (
-	_ Machine = (*host.Host)(nil)
-	_ Machine = host.Native{}
-)
+var _ Machine = host.Native{}
 
 // Simulate runs a plan in a guest and checks the history. It returns an error only if the plan could
 // not be run or ctx was canceled.

@@ -12,9 +12,9 @@ import (
 // BubbleVariable is the environment variable that Native uses to pass arguments to its subprocess.
 const BubbleVariable = "LOCKSTEP_BUBBLE"
 
-// Native runs each simulation in a native subprocess. It is much faster than Host, but goroutine
-// scheduling is nondeterministic, so runs have no digest and failures may not reproduce. Use Native to
-// search for failures and Host to debug them.
+// Native runs each simulation in a native subprocess. It is much faster than wasm.Host, but
+// goroutine scheduling is nondeterministic, so runs have no digest and failures may not reproduce. Use
+// Native to search for failures and wasm.Host to debug them.
 //
 // Build the binary with `make native`. In other builds, a paused process that holds a mutex can stop
 // virtual time forever.
@@ -23,7 +23,7 @@ type Native struct {
 	Program string
 }
 
-// Run runs one simulation. See Host.Run.
+// Run runs one simulation. If it exits with a status other than 0, the error wraps ErrCrashed.
 func (n Native) Run(ctx context.Context, r Run) (Outcome, error) {
 	c := exec.CommandContext(ctx, n.Program, "-test.run=^TestBubble$")
 	c.Env = append(os.Environ(), BubbleVariable+"="+strings.Join(r.Args, " "), "GOMAXPROCS=1")

@@ -14,25 +14,25 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/sim/checker"
-	"lockstep/sim/host"
 	"lockstep/sim/overlay"
+	"lockstep/sim/wasm"
 )
 
 var shared struct {
 	sync.Mutex
-	host *host.Host
+	host *wasm.Host
 }
 
 // Host returns a host that is shared by all tests and must not be closed. It loads the guest from
 // LOCKSTEP_GUEST, which make sets, or builds one.
-func Host(t testing.TB) *host.Host {
+func Host(t testing.TB) *wasm.Host {
 	t.Helper()
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.host == nil {
 		code, err := os.ReadFile(Guest(t))
 		require.NoError(t, err)
-		shared.host, err = host.New(context.Background(), code, host.CacheDir())
+		shared.host, err = wasm.New(context.Background(), code, wasm.CacheDir())
 		require.NoError(t, err)
 	}
 	return shared.host

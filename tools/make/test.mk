@@ -32,7 +32,7 @@ selected: service
 unit: export LOCKSTEP_GUEST = $(abspath $(GUEST))
 unit: guest ## all unit tests, including the slow ones
 	@{ $(GO_TEST) -timeout 15m -skip '$(WAZERO_TEST)' $(UNIT_PACKAGES) && \
-	  $(GO_TEST) -tags probes,wazero ./internal/testprobe ./sim/host; } | $(REPORT)
+	  $(GO_TEST) -tags probes,wazero ./internal/testprobe ./sim/wasm; } | $(REPORT)
 
 properties: ## the engine's long property tests, against both of its models
 	@$(GO_TEST) -timeout 10m -run '^TestProp' ./engine ./sim/modeltest | $(REPORT)

@@ -216,6 +216,7 @@ var forbidden = []struct{ dir, except, imported, why string }{
 	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/configcmd", "command groups share code through cli and multiread"},
 	{".", "cmd/lockstepd", "go.opentelemetry.io/otel/sdk/trace", "only lockstepd exports spans: clients and nodes use the API alone"},
 	{".", "cmd/lockstep", "charm.land/bubbletea/v2", "only lockstep draws on a terminal"},
+	{".", "sim/simtest cmd/lockstep-sim", "lockstep/sim/wasm", "Wasmtime takes several seconds to link into each binary"},
 	{".", "", "golang.org/x/time/rate", "use internal/ratelimit: there is one token bucket"},
 	{".", "", "math/rand", "use math/rand/v2 with a generator that is injected"},
 	{".", "", "github.com/golang/protobuf", "use google.golang.org/protobuf"},

@@ -1,6 +1,6 @@
 //go:build wazero || !cgo || !(linux || darwin) || !(amd64 || arm64)
 
-package host
+package wasm
 
 import (
 	"context"

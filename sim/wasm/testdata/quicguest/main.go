@@ -1,4 +1,4 @@
-// Command guest runs QUIC over simulated datagrams. The test runs it twice with the same seed and compares the
+// Command quicguest runs QUIC over simulated datagrams. The test runs it twice with the same seed and compares the
 // output. It takes two arguments: the number of round trips per client, and how long to stay idle afterward.
 package main
 

@@ -1,4 +1,4 @@
-package host
+package wasm
 
 import (
 	"encoding/binary"
@@ -26,7 +26,7 @@ const (
 )
 
 // errEnded unwinds the stack of a terminated guest.
-var errEnded = errors.New("host: guest exited")
+var errEnded = errors.New("wasm: guest exited")
 
 // system is a minimal operating system for a guest. It provides a virtual clock, seeded randomness and
 // the standard streams, but no files or sockets.

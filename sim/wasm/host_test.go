@@ -1,4 +1,4 @@
-package host_test
+package wasm_test
 
 import (
 	"bytes"
@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/sim/host"
+	"lockstep/sim/wasm"
 )
 
 // Run with -tags wazero to test wazero instead of Wasmtime.
@@ -21,9 +22,9 @@ func TestHost(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: compiles a guest")
 	}
-	code, cache := buildGuest(t), t.TempDir()
+	code, cache := buildGuest(t, "guest"), t.TempDir()
 	h := open(t, code, cache)
-	tell := func(h *host.Host, seed uint64) (o host.Outcome, printed, random string) {
+	tell := func(h *wasm.Host, seed uint64) (o host.Outcome, printed, random string) {
 		var out, log bytes.Buffer
 		o, err := h.Run(t.Context(), host.Run{
 			Seed: seed, Args: []string{"tell", "", "ä b"}, Stdin: strings.NewReader("plan"), Stdout: &out, Stderr: &log,
@@ -79,14 +80,33 @@ func TestHost(t *testing.T) {
 		require.ErrorIs(t, err, host.ErrStopped)
 	})
 	t.Run("other files are rejected", func(t *testing.T) {
-		_, err := host.New(t.Context(), code[:len(code)/2], cache)
-		require.ErrorContains(t, err, "host: failed to compile guest")
-		empty, err := host.New(t.Context(), code[:8], "")
+		_, err := wasm.New(t.Context(), code[:len(code)/2], cache)
+		require.ErrorContains(t, err, "wasm: failed to compile guest")
+		empty, err := wasm.New(t.Context(), code[:8], "")
 		if err == nil {
 			_, err = empty.Run(t.Context(), host.Run{})
 		}
 		require.Error(t, err)
 	})
+}
+
+// With simulated time and seeded randomness, two runs of the production QUIC transport are
+// byte-for-byte identical, including handshakes and certificates.
+func TestQUICReplaysExactly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not with -short: compiles a guest")
+	}
+	h := open(t, buildGuest(t, "quicguest"), "" /* cache */)
+	run := func(seed uint64) string {
+		var printed bytes.Buffer
+		_, err := h.Run(t.Context(), host.Run{Seed: seed, Args: []string{"100", "10s"}, Stdout: &printed, Stderr: &printed})
+		require.NoError(t, err, "%s", &printed)
+		return printed.String()
+	}
+	first := run(1)
+	require.Contains(t, first, "alice was idle 10s")
+	require.Equal(t, first, run(1))
+	require.NotEqual(t, first, run(2))
 }
 
 // canceller is an io.Writer that calls a function on each write.
@@ -97,11 +117,12 @@ func (c canceller) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func buildGuest(t *testing.T) []byte {
+// buildGuest compiles the named program in testdata.
+func buildGuest(t *testing.T, name string) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "guest.wasm")
 	// Use the same flags as the simulator build so that compiled packages are shared.
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", path, "./testdata/guest")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", path, "./testdata/"+name)
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
@@ -110,9 +131,9 @@ func buildGuest(t *testing.T) []byte {
 	return code
 }
 
-func open(t *testing.T, code []byte, cache string) *host.Host {
+func open(t *testing.T, code []byte, cache string) *wasm.Host {
 	t.Helper()
-	h, err := host.New(t.Context(), code, cache)
+	h, err := wasm.New(t.Context(), code, cache)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, h.Close()) })
 	return h
