@@ -252,7 +252,11 @@ func (e *Engine) queueAgain(s *session, w *waiter) {
 	w.sum = fingerprint.Of(seedWaiter, e.scratch)
 	e.digest.sum += w.sum
 	for _, p := range w.places {
-		e.lockAt(p.path).enter(e.generation, w, p.mode)
+		l := e.lockAt(p.path)
+		l.enter(e.generation, w, p.mode)
+		if w.wanted(p.path) != nil {
+			e.noteUseAdded(l)
+		}
 	}
 	cow.Insert(&e.waiting, e.generation, w.id, w)
 	e.indexWaiter(s, w)

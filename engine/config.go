@@ -28,9 +28,11 @@ type Counts struct {
 	Sessions uint64
 	Leases   uint64
 	// Locks counts locks that are held, waited for, under a lock delay, or have a value.
-	Locks   uint64
-	Grants  uint64
-	Waiters uint64
+	Locks uint64
+	// LockRecords also counts the ancestors of those locks. Limits.Locks applies to this number.
+	LockRecords uint64
+	Grants      uint64
+	Waiters     uint64
 	// Values counts the locks that have a value.
 	Values uint64
 	// These fields count the rate limiters, cached rate limit responses, queued rate limit requests and

@@ -106,6 +106,9 @@ func (l *lock) deadlines() int {
 
 // indexesMatchTheState checks that the indexes match what Restore would build.
 func indexesMatchTheState(e *Engine) error {
+	if used := e.countUsedLocks(); used != e.usedLocks {
+		return violated("%d locks are in use, but %d are counted", used, e.usedLocks)
+	}
 	var grants, waiters uint64
 	deadlines, ending := 0, 0
 	for _, l := range cow.All(&e.locks) {

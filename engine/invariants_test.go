@@ -252,6 +252,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"WithinLimits", "locks", func(e *Engine) { e.limits.Locks = 1 }},
 		{"LeadershipNotFromTheFuture", "a leadership that began later", func(e *Engine) { e.leadership.Began = MaxLogTime }},
 		{"LeadershipNotFromTheFuture", "a leadership of a later term", func(e *Engine) { e.leadership.Term = 9 }},
+		{"IndexesMatchTheState", "the number of used locks", func(e *Engine) { e.usedLocks++ }},
 		{"IndexesMatchTheState", "a total", func(e *Engine) { e.grants++ }},
 		{"ModesCounted", "mode without a holder", func(e *Engine) { get(e, "/b").granted.Add(Shared) }},
 		{"ModesCounted", "count without a request", func(e *Engine) { get(e, "/c").line.wanted++ }},

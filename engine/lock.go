@@ -204,6 +204,30 @@ func (e *Engine) collect(l *lock) {
 // used reports whether the lock itself is in use, ignoring intents from descendants.
 func (l *lock) used() bool { return l.requests() > 0 || l.value != nil }
 
+// noteUseAdded updates usedLocks after one holder, waiter, lock delay or value was added to l.
+func (st *state) noteUseAdded(l *lock) {
+	if requests := l.requests(); requests == 0 || requests == 1 && l.value == nil {
+		st.usedLocks++
+	}
+}
+
+// noteUseRemoved updates usedLocks after one holder, waiter, lock delay or value was removed from l.
+func (st *state) noteUseRemoved(l *lock) {
+	if !l.used() {
+		st.usedLocks--
+	}
+}
+
+// countUsedLocks computes usedLocks by visiting every lock record.
+func (st *state) countUsedLocks() (used uint64) {
+	for _, l := range cow.All(&st.locks) {
+		if l.used() {
+			used++
+		}
+	}
+	return used
+}
+
 // requests returns the number of grants, waiters and lock delays that count toward RequestsPerLock.
 func (l *lock) requests() int {
 	n := l.holders.len()

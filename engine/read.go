@@ -31,12 +31,13 @@ func (st *state) Leadership() Leadership { return st.leadership }
 func (st *state) Counts() Counts {
 	limiters, runs := st.recordTotals()
 	return Counts{
-		Sessions: uint64(cow.Len(&st.sessions) - st.leases),
-		Leases:   uint64(st.leases),
-		Locks:    uint64(cow.Len(&st.locks)),
-		Grants:   st.grants,
-		Waiters:  st.waiters,
-		Values:   st.values,
+		Sessions:    uint64(cow.Len(&st.sessions) - st.leases),
+		Leases:      uint64(st.leases),
+		Locks:       st.usedLocks,
+		LockRecords: uint64(cow.Len(&st.locks)),
+		Grants:      st.grants,
+		Waiters:     st.waiters,
+		Values:      st.values,
 
 		Limiters:     uint64(limiters),
 		RateReceipts: uint64(st.rateReceipts.Len()),

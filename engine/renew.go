@@ -71,6 +71,7 @@ func (e *Engine) Renew(epoch uint64, keepLeases time.Duration) (*View, error) {
 		cow.Delete(&e.locks, e.generation, path)
 		e.lastFound.note(path, nil)
 	}
+	e.usedLocks = e.countUsedLocks()
 	for _, r := range cow.All(&e.records) {
 		e.dropRateWaiters(r, anyRateWaiter)
 	}

@@ -94,6 +94,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if !e.restoreKeyedRecords(s, counts.keyed) || !e.restoreRateReceipts(s, counts.rateReceipts) {
 		return nil, fmt.Errorf("%w: rate limits or runs", ErrCorrupt)
 	}
+	e.usedLocks = e.countUsedLocks()
 	e.restoreStuck()
 	if err := s.end(); err != nil {
 		return nil, err

@@ -37,6 +37,7 @@ type state struct {
 	lastRevocation    uint64
 
 	// These totals are derived from the locks and are not stored in snapshots.
+	usedLocks  uint64
 	grants     uint64
 	waiters    uint64
 	values     uint64

@@ -79,9 +79,12 @@ func (e *Engine) putValue(l *lock, v *Value, writer *user) {
 		u := e.removeLeftover(Leftover{Path: l.path, Kind: LeftoverValue})
 		u.ValueBytes -= int(l.valueBytes())
 		e.charge(u, -shareOf(l.path), 0)
+		l.value = nil
+		e.noteUseRemoved(l)
 	}
-	l.value = v
 	if v != nil {
+		l.value = v
+		e.noteUseAdded(l)
 		e.addLeftover(Leftover{Path: l.path, Kind: LeftoverValue}, writer)
 		e.countValue(l)
 	}

@@ -33,7 +33,7 @@ const (
 // The limits on replicated state.
 var (
 	Sessions     = define(Budget, "sessions", "open sessions", "look for clients that leak sessions")
-	Locks        = define(Budget, "locks", "locks in use or with a value", addCluster)
+	Locks        = define(Budget, "locks", "locks in use or with a value, and their ancestors", addCluster)
 	MemoryBytes  = define(Budget, "memory_bytes", "memory for grants, leases and waiters", addCluster)
 	ValueBytes   = define(Budget, "value_bytes", "total size of values", "clear unused values")
 	RateLimiters = define(Budget, "rate_limiters", "rate limiters that are refilling", "use fewer keys or shorter periods, or add a cluster")

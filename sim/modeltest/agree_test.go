@@ -248,6 +248,6 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 		}, m.Usage(u.Principal), "%s: %v", where, u)
 	}
 	c := e.Counts()
-	require.Equal(t, []int{int(c.Sessions), int(c.Leases), int(c.Locks), int(c.Grants), int(c.Waiters)},
+	require.Equal(t, []int{int(c.Sessions), int(c.Leases), int(c.LockRecords), int(c.Grants), int(c.Waiters)},
 		[]int{m.Counts().Sessions, m.Counts().Leases, m.Counts().Locks, m.Counts().Grants, m.Counts().Waiters}, where)
 }

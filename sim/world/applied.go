@@ -165,7 +165,8 @@ func (n *node) clusterID() string {
 func (n *node) saw(e *engine.Engine) {
 	counts := e.Counts()
 	n.applied = e.Index()
-	n.left = history.Left{Sessions: counts.Sessions, Locks: counts.Locks - counts.Values, Waiters: counts.Waiters} // values are not leaks
+	// Values are not leaks.
+	n.left = history.Left{Sessions: counts.Sessions, Locks: counts.LockRecords - counts.Values, Waiters: counts.Waiters}
 }
 
 func sumOf(e engine.Entry) uint64 {
