@@ -214,11 +214,12 @@ func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 type LockState uint8
 
 const (
-	// LockFree means that the lock has no holders and no lock delay.
+	// LockFree means that the lock has no holders, waiters or lock delay.
 	LockFree LockState = 1
-	// LockHeld means that the lock is held and has no waiters.
+	// LockHeld means that the lock has holders. It may also have waiters.
 	LockHeld LockState = 2
-	// LockQueued means that requests are waiting for the lock.
+	// LockQueued means that the lock has no holders and no lock delay, but its waiters are blocked, for
+	// example by the holder of a parent lock.
 	LockQueued LockState = 3
 	// LockClosed means that the lock has no holders but is blocked by a lock delay.
 	LockClosed LockState = 4

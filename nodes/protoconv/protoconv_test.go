@@ -49,10 +49,12 @@ func TestLockStates(t *testing.T) {
 		lock engine.LockInfo
 		want lockstepv1.LockState
 	}{
-		"nobody":              {engine.LockInfo{}, lockstepv1.LockState_LOCK_STATE_FREE},
-		"held":                {engine.LockInfo{Holders: make([]engine.Grant, 1)}, lockstepv1.LockState_LOCK_STATE_HELD},
-		"held and waited for": {engine.LockInfo{Holders: make([]engine.Grant, 1), Waiters: 2}, lockstepv1.LockState_LOCK_STATE_QUEUED},
-		"closed":              {engine.LockInfo{LockDelays: make([]engine.LockDelay, 1)}, lockstepv1.LockState_LOCK_STATE_CLOSED},
+		"nobody":                {engine.LockInfo{}, lockstepv1.LockState_LOCK_STATE_FREE},
+		"held":                  {engine.LockInfo{Holders: make([]engine.Grant, 1)}, lockstepv1.LockState_LOCK_STATE_HELD},
+		"held and waited for":   {engine.LockInfo{Holders: make([]engine.Grant, 1), Waiters: 2}, lockstepv1.LockState_LOCK_STATE_HELD},
+		"only waited for":       {engine.LockInfo{Waiters: 2}, lockstepv1.LockState_LOCK_STATE_QUEUED},
+		"closed and waited for": {engine.LockInfo{LockDelays: make([]engine.LockDelay, 1), Waiters: 2}, lockstepv1.LockState_LOCK_STATE_CLOSED},
+		"closed":                {engine.LockInfo{LockDelays: make([]engine.LockDelay, 1)}, lockstepv1.LockState_LOCK_STATE_CLOSED},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Equal(t, c.want, protoconv.Lock(&c.lock, 0, func(engine.SessionID) bool { return false }).GetState())

@@ -76,12 +76,12 @@ func Lock(l *engine.LockInfo, now engine.LogTime, isLease func(engine.SessionID)
 
 func lockState(l *engine.LockInfo) lockstepv1.LockState {
 	switch {
-	case l.Waiters > 0:
-		return lockstepv1.LockState_LOCK_STATE_QUEUED
 	case len(l.Holders) > 0:
 		return lockstepv1.LockState_LOCK_STATE_HELD
 	case len(l.LockDelays) > 0:
 		return lockstepv1.LockState_LOCK_STATE_CLOSED
+	case l.Waiters > 0:
+		return lockstepv1.LockState_LOCK_STATE_QUEUED
 	default:
 		return lockstepv1.LockState_LOCK_STATE_FREE
 	}

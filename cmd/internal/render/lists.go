@@ -145,7 +145,7 @@ func (p *Part) WriteLocks(l Locks, prefix string) error {
 }
 
 func lockTable(l Locks) *table {
-	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "EXPIRES", "WAITERS>", "REJECTED>", "VALUE")
+	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "HELD>", "EXPIRES", "WAITERS>", "REJECTED>", "VALUE")
 	who := labelsOf(l.Sessions)
 	for _, lock := range l.Locks {
 		// Properties of the lock itself appear only in its first row.
@@ -155,17 +155,17 @@ func lockTable(l Locks) *table {
 			own = nil
 		}
 		for _, h := range lock.Holders {
-			row(lock.Path, lock.State.String(), h.Mode.String(), who.holder(&h), h.Token.String(), h.Floor.String(),
+			row(lock.Path, lock.State.String(), h.Mode.String(), who.holder(&h), h.Token.String(),
 				span(l.Read.Passed(h.SinceTime, lock.Now)), endOf(&h, lock.Now))
 		}
 		if lock.MoreHolders > 0 {
 			row(lock.Path, lock.State.String(), "", number(lock.MoreHolders)+" more: use --limit 0")
 		}
 		for _, c := range lock.LockDelays {
-			row(lock.Path, "CLOSED", c.Mode.String(), "", c.Token.String(), "", "", until(c.Until, lock.Now))
+			row(lock.Path, "CLOSED", c.Mode.String(), "", c.Token.String(), "", until(c.Until, lock.Now))
 		}
 		if len(lock.Holders)+len(lock.LockDelays) == 0 {
-			row(lock.Path, lock.State.String(), "", "", "", "", "", "")
+			row(lock.Path, lock.State.String(), "", "", "", "", "")
 		}
 	}
 	return t

@@ -4,7 +4,7 @@ kind: listing
 time_ns: 0
 locks:
   - path: /orders/eu/42
-    state: QUEUED
+    state: HELD
     holders:
       - path: /orders/eu/42
         session: 7

@@ -1,6 +1,6 @@
 locks:
   - path: /orders/eu/42
-    state: QUEUED
+    state: HELD
     waiters: 2
     last_token: "18446744073709551615"
     now_ns: 100000000000

@@ -21,6 +21,8 @@ func locksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `List the locks under PREFIX that have a holder, waiter, lock delay or value. Text filters are
 case-insensitive.`,
 		Annotations: cmdline.Footer(`Columns:
+  STATE      HELD, CLOSED (lock delay), QUEUED (waiters are blocked by another lock) or FREE
+  TOKEN      the holder's fencing token; use -o json to see its floor
   HELD       how long the lock has been held
   EXPIRES    when the lease, hold limit or lock delay expires
   REJECTED   percentage of recent attempts that failed because the lock was held`),
