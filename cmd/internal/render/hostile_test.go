@@ -56,7 +56,7 @@ var writers = map[string]any{
 	},
 	"WriteTop of one cluster": func(w io.Writer, f Format, t Top) error {
 		t.Clusters, t.Cluster.Problem = nil, ""
-		return WriteTop(w, f, t, ByQueue)
+		return WriteTop(w, f, t, ByQueue, 0 /* width */)
 	},
 }
 

@@ -33,7 +33,7 @@ var (
 	locks = Locks{
 		Locks: []client.LockInfo{
 			{
-				Path: "/orders/eu/42", State: client.LockQueued, Waiters: 2, LastToken: 18446744073709551615, Now: 100 * second,
+				Path: "/orders/eu/42", State: client.LockHeld, Waiters: 2, LastToken: 18446744073709551615, Now: 100 * second,
 				Holders: []client.GrantInfo{{
 					Path: "/orders/eu/42", Session: 7, Owner: 1 << 32, Mode: client.ModeExclusive, Token: 18446744073709551615, Floor: 41, Count: 1,
 					Since: position(90, 1), SinceTime: 25 * second, Until: 130 * second,
@@ -193,9 +193,9 @@ func TestGolden(t *testing.T) {
 		{"status_no_quorum", func(w io.Writer, f Format) error {
 			return WriteStatus(w, f, NewCluster([]Node{node("n1", "follower", 98), down("n2"), down("n3")}))
 		}},
-		{"top", func(w io.Writer, f Format) error { return WriteTop(w, f, busy(), ByQueue) }},
+		{"top", func(w io.Writer, f Format) error { return WriteTop(w, f, busy(), ByQueue, 0 /* width */) }},
 		{"top_no_quorum", func(w io.Writer, f Format) error {
-			return WriteTop(w, f, Top{Cluster: NewCluster([]Node{node("n1", "follower", 98), down("n2")})}, ByQueue)
+			return WriteTop(w, f, Top{Cluster: NewCluster([]Node{node("n1", "follower", 98), down("n2")})}, ByQueue, 0 /* width */)
 		}},
 		{"status_replica", func(w io.Writer, f Format) error {
 			first, replica := node("n1", "follower", 98), node("n3", "follower", 97)

@@ -15,6 +15,9 @@ import (
 // none is the placeholder shown in empty cells.
 const none = "-"
 
+// columnGap separates the columns of a table.
+const columnGap = "  "
+
 // table is a text table. A column is right-aligned if its title ends in ">".
 type table struct {
 	head []string
@@ -44,6 +47,52 @@ func (t *table) column(title string, needed bool) {
 	t.head = slices.Delete(slices.Clone(t.head), at, at+1)
 	for i, row := range t.rows {
 		t.rows[i] = slices.Delete(row, at, at+1)
+	}
+}
+
+// columnWidths returns the width of each column, and the total width with the gaps between them.
+func (t *table) columnWidths() (widths []int, total int) {
+	for i, title := range t.head {
+		width := len(strings.TrimSuffix(title, ">"))
+		for _, row := range t.rows {
+			width = max(width, utf8.RuneCountInString(row[i]))
+		}
+		widths = append(widths, width)
+		total += width + len(columnGap)
+	}
+	return widths, total - len(columnGap)
+}
+
+// dropToFit removes the given columns, in order, until the table is no wider than limit.
+func (t *table) dropToFit(limit int, titles ...string) {
+	for _, title := range titles {
+		if _, total := t.columnWidths(); total > limit && slices.Contains(t.head, title) {
+			t.column(title, false /* needed */)
+		}
+	}
+}
+
+// shortenToFit narrows the widest of the given columns until the table is no wider than limit. It
+// removes the middle of long cells, because similar paths and labels tend to differ at their ends.
+func (t *table) shortenToFit(limit int, titles ...string) {
+	const minWidth = 12
+	widths, total := t.columnWidths()
+	var columns []int
+	for _, title := range titles {
+		columns = append(columns, slices.Index(t.head, title))
+	}
+	for range total - limit {
+		widest := slices.MaxFunc(columns, func(a, b int) int { return cmp.Compare(widths[a], widths[b]) })
+		if widths[widest] > minWidth {
+			widths[widest]--
+		}
+	}
+	for _, row := range t.rows {
+		for _, i := range columns {
+			if cell, kept := []rune(row[i]), widths[i]-1; len(cell) > widths[i] {
+				row[i] = string(cell[:kept/2]) + "…" + string(cell[len(cell)-(kept+1)/2:])
+			}
+		}
 	}
 }
 
@@ -81,7 +130,7 @@ func (p *page) continueTable(t *table, widths []int) []int {
 			if strings.HasSuffix(t.head[i], ">") {
 				left, right = right, left
 			}
-			line = append(append(append(line, left...), right...), "  "...)
+			line = append(append(append(line, left...), right...), columnGap...)
 		}
 		p.Write(append(bytes.TrimRight(line, " "), '\n'))
 	}

@@ -221,8 +221,9 @@ func (t *Top) Cut(limit int) {
 	t.Principals = t.Principals[:min(limit, len(t.Principals))]
 }
 
-// WriteTop prints a sample.
-func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
+// WriteTop prints a sample. If width is positive, the lock and session tables are fitted to that many
+// terminal columns.
+func WriteTop(w io.Writer, f Format, t Top, by TopOrder, width int) error {
 	if f != Table {
 		return Document(w, f, t)
 	}
@@ -256,6 +257,12 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 	}
 	locks.column("CLUSTER", len(t.Clusters) > 0)
 	sessions.column("CLUSTER", len(t.Clusters) > 0)
+	if width > 0 {
+		locks.dropToFit(width, "FIRST WAITER", "MODE", "EXPIRES", "CLUSTER")
+		locks.shortenToFit(width, "LOCK", "HOLDER")
+		sessions.dropToFit(width, "ADDRESS", "PRINCIPAL", "HEARTBEAT>", "CLUSTER")
+		sessions.shortenToFit(width, "LABEL")
+	}
 	p.table(nodes)
 	if by == ByRequests { // print the sorted tables first, since the terminal may clip the rest
 		p.section("\nSessions by requests:\n", sessions)

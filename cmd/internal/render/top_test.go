@@ -38,6 +38,26 @@ func busy() Top {
 	return t
 }
 
+func TestTopShowsTheHolderOnNarrowTerminals(t *testing.T) {
+	top := busy()
+	top.Locks = []TopLock{{
+		Path: "/shop/orders/europe/warehouse-7/42", Mode: client.ModeExclusive, Holders: 1, Holder: "deploy@ci-runner-17[24530] migrate.sh",
+		Held: time.Minute, Waiters: 3, Waited: time.Second, Waiter: "deploy@ci-runner-18[24531] release.sh",
+	}}
+	top.Sessions[0].Label = top.Locks[0].Holder
+	for width, want := range map[int]string{
+		160: `/shop/orders/europe/warehouse-7/42 +3 +1s +deploy@ci-runner-18\S+ release.sh +exclusive +1m +deploy@ci-runner-17\S+ migrate.sh\n`,
+		120: `/shop/orders/europe/warehouse-7/42 +3 +1s +exclusive +1m +deploy@ci-runner-17\S+ migrate.sh\n`,
+		80:  `/shop/orders/\S*…\S*7/42 +3 +1s +1m +deploy@ci\S*…\S* migrate.sh\n`,
+	} {
+		var b strings.Builder
+		require.NoError(t, WriteTop(&b, Table, top, ByQueue, width))
+		screen := Clip(b.String(), 100, width)
+		assert.Regexp(t, want, screen, width)
+		assert.Regexp(t, `ALIVE .* deploy@ci.* migrate.sh`, screen, width)
+	}
+}
+
 func TestTopOrders(t *testing.T) {
 	top := busy()
 	top.Locks = []TopLock{
@@ -68,7 +88,7 @@ func TestTopShowsSortColumnFirst(t *testing.T) {
 		ByRequests: "(?s)Sessions by .*Principals by .*Locks by ",
 	} {
 		var b strings.Builder
-		require.NoError(t, WriteTop(&b, Table, busy(), order))
+		require.NoError(t, WriteTop(&b, Table, busy(), order, 0 /* width */))
 		assert.Regexp(t, want, b.String())
 	}
 }

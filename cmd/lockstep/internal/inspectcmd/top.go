@@ -85,7 +85,7 @@ func printTop(
 	}
 	t.Sort(by)
 	t.Cut(topRows)
-	err = render.WriteTop(out.Stdout, f, t, by)
+	err = render.WriteTop(out.Stdout, f, t, by, 0 /* width */)
 	if err == nil && slices.ContainsFunc(t.Clusters, func(c render.TopCluster) bool { return c.Problem != "" }) {
 		return cli.ExitError(cli.ExitUnavailable)
 	}

@@ -160,6 +160,6 @@ func (s screen) text() string {
 	top.Locks = top.Locks[:min(len(top.Locks), lines-sessions)]
 	var b strings.Builder
 	b.WriteString(help + "\n")
-	_ = render.WriteTop(&b, render.Table, top, s.cfg.Order) // a strings.Builder never fails
+	_ = render.WriteTop(&b, render.Table, top, s.cfg.Order, s.columns) // a strings.Builder never fails
 	return b.String()
 }
