@@ -157,6 +157,9 @@ func (l *link) dial(ctx context.Context, address string, ignoreEpoch bool) (*con
 // dialError classifies a dial failure, marking certificate rejections as permanent. For hostnames, it
 // keeps the original error, which includes DNS details.
 func dialError(address string, err error) error {
+	if errors.Is(err, transport.ErrNotTLS) {
+		return fmt.Errorf("%s: %w", address, transport.ErrNotTLS)
+	}
 	if _, is := netip.ParseAddrPort(address); is == nil &&
 		(errors.Is(err, context.DeadlineExceeded) || errors.Is(err, transport.ErrUnreachable)) {
 		return &silentError{address, err}

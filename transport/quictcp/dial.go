@@ -172,7 +172,7 @@ func (d *dialer) race(ctx context.Context, address string, first, second transpo
 			return one
 		}
 	}
-	if !errors.Is(one.err, transport.ErrRejected) {
+	if !errors.Is(one.err, transport.ErrRejected) && !errors.Is(one.err, transport.ErrNotTLS) {
 		return decide(one, <-results)
 	}
 	if other, ended := d.within(rejectionTimeout, results); ended && other.final() {

@@ -189,7 +189,7 @@ func handshakeError(own *certs.Credentials, err error) error {
 		return authn.Rejected(err)
 	}
 	if errors.As(err, new(tls.RecordHeaderError)) {
-		return errors.New("the server does not speak TLS: is this the admin port, or another service's port?")
+		return transport.ErrNotTLS
 	}
 	return err
 }
