@@ -55,6 +55,8 @@ func TestCommandLine(t *testing.T) {
 		{"stranger", stranger},
 		{"with a configuration file alone", configured},
 		{"reached by name", reachedByName},
+		{"endpoint is an HTTP port", endpointIsAnHTTPPort},
+		{"timeout limits the wait", timeoutLimitsTheWait},
 		{"expired certificate", expiredCertificate},
 		{"certificate that expires soon", expiring},
 		{"bench", benchMeasures},
@@ -175,7 +177,7 @@ func listings(t *testing.T, c *harness.Cluster) {
 	require.NoError(t, json.Unmarshal([]byte(out), &response), out)
 	require.Len(t, response.Locks, 1)
 	assert.Equal(t, "/cli/list/a", response.Locks[0].Path)
-	assert.Equal(t, "QUEUED", response.Locks[0].State)
+	assert.Equal(t, "HELD", response.Locks[0].State)
 	assert.Equal(t, 1, response.Locks[0].Waiters)
 	assert.Equal(t, "exclusive", response.Locks[0].Holders[0].Mode)
 	assert.True(t, response.Read.Linearizable)
@@ -417,6 +419,19 @@ func heldOn(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, 0, p.Wait(t), "the command's own exit code")
 	code, out = c.Run(t, "lock", "/cli/cron", "--min-hold", "1ms", "--wait", "10s", "--", "true")
 	assert.Equal(t, 0, code, out)
+}
+
+func timeoutLimitsTheWait(t *testing.T, c *harness.Cluster) {
+	holder := c.CLI(t, "lock", "/cli/timeout", "--", "sh", "-c", "echo holding; sleep 600")
+	holder.Line(t, "holding")
+	for _, args := range [][]string{
+		{"lock", "/cli/timeout", "--timeout", "2s", "--", "true"},
+		{"acquire", "/cli/timeout", "--ttl", "1m", "--timeout", "2s"},
+	} {
+		code, out := c.Run(t, args...)
+		assert.Equal(t, 75, code, out)
+		assert.Contains(t, out, "--wait")
+	}
 }
 
 func reportsWaitReason(t *testing.T, c *harness.Cluster) {

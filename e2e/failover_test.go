@@ -234,9 +234,9 @@ func TestNodesDown(t *testing.T) {
 	require.NoError(t, err)
 	var waiting []*harness.Process
 	for _, args := range [][]string{
-		{"lock", "/e2e/occupied", "--timeout", "2s", "--", "true"},
+		{"lock", "/e2e/occupied", "--timeout", "2s", "--wait", "1h", "--", "true"},
 		{"lock", "/e2e/occupied", "--timeout", "10m", "--wait", "20s", "--", "true"},
-		{"acquire", "/e2e/occupied", "--ttl", "10m", "--timeout", "2s"}, // a lease has no heartbeats
+		{"acquire", "/e2e/occupied", "--ttl", "10m", "--timeout", "2s", "--wait", "1h"}, // a lease has no heartbeats
 	} {
 		p := c.CLI(t, args...)
 		p.Line(t, "lockstep: waiting for /e2e/occupied, ")

@@ -138,6 +138,9 @@ Exit Codes:
 		ValidArgsFunction: cli.CompletePaths(conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.waitSet = cmd.Flags().Changed("wait")
+			if o.schedule == "" { // a scheduled run waits until its next scheduled time
+				f.defaultWaitToTimeout(cmd.Flags(), conn.Timeout)
+			}
 			f.holdSet = cmd.Flags().Changed("hold")
 			f.began = time.Now()
 			locks, err := lockRequests(out, cmd.CommandPath(), args[:cmd.ArgsLenAtDash()])
@@ -183,7 +186,7 @@ Exit Codes:
 func (f *lockFlags) define(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.shared, "shared", false, "acquire a shared (read) lock")
 	flags.StringVar(&f.mode, "mode", "", "lock mode: IS, IX, S (same as --shared), SIX or X (the default)")
-	flags.DurationVar(&f.wait, "wait", 0, "maximum time to wait for the lock (default: no limit)")
+	flags.DurationVar(&f.wait, "wait", 0, "maximum time to wait for the lock (default: --timeout if set, otherwise no limit)")
 	flags.BoolVar(&f.try, "try", false, "fail immediately if the lock is not available")
 	flags.StringVar(&f.permits, "permits", "", "use the lock as a semaphore and acquire `N/TOTAL` permits, such as 1/5")
 	flags.Uint32Var(&f.priority, "priority", 0,
@@ -192,6 +195,14 @@ func (f *lockFlags) define(flags *pflag.FlagSet) {
 		"job or trace `URL` to show to other users (default: $"+linkVariable+" or the CI job URL)")
 	flags.BoolVar(&f.latest, "latest", false,
 		"stop waiting if the same principal makes a newer --latest request for the same locks")
+}
+
+// defaultWaitToTimeout makes an explicit --timeout limit the wait for the lock, unless another flag
+// decides how long to wait. Users of flock(1) and consul lock expect that meaning.
+func (f *lockFlags) defaultWaitToTimeout(flags *pflag.FlagSet, timeout time.Duration) {
+	if flags.Changed("timeout") && timeout > 0 && !f.waitSet && !f.try && !f.skip {
+		f.wait, f.waitSet = timeout, true
+	}
 }
 
 // usagef returns a usage error prefixed with the command name.
