@@ -230,7 +230,9 @@ func TestEnumNamesRoundTrip(t *testing.T) {
 		require.Greater(t, words, 1)
 	}
 	var p Position
-	require.NoError(t, p.UnmarshalText([]byte(Position{Index: 1 << 63, N: 9}.String())))
+	text, err := Position{Index: 1 << 63, N: 9}.MarshalText()
+	require.NoError(t, err)
+	require.NoError(t, p.UnmarshalText(text))
 	require.Equal(t, Position{Index: 1 << 63, N: 9}, p)
 	require.Equal(t, -1, Position{Index: 4, N: 9}.Compare(Position{Index: 5}))
 	require.Equal(t, 1, Position{Index: 5, N: 2}.Compare(Position{Index: 5, N: 1}))

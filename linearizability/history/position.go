@@ -19,15 +19,17 @@ func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.Index, q.Index), cmp.Compare(p.N, q.N))
 }
 
-// String returns the position as index.n.
-func (p Position) String() string {
-	return strconv.FormatUint(p.Index, 10) + "." + strconv.FormatUint(uint64(p.N), 10)
+// String formats the position for messages, such as "entry 12/3". Messages also contain times in
+// seconds, which "12.3" would resemble.
+func (p Position) String() string { return fmt.Sprintf("entry %d/%d", p.Index, p.N) }
+
+// MarshalText implements encoding.TextMarshaler. The format is index.n, as in the CLI.
+func (p Position) MarshalText() ([]byte, error) {
+	text := append(strconv.AppendUint(nil, p.Index, 10), '.')
+	return strconv.AppendUint(text, uint64(p.N), 10), nil
 }
 
-// MarshalText implements encoding.TextMarshaler.
-func (p Position) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
-
-// UnmarshalText implements encoding.TextUnmarshaler. It is the inverse of String.
+// UnmarshalText implements encoding.TextUnmarshaler.
 func (p *Position) UnmarshalText(text []byte) error {
 	index, n, found := strings.Cut(string(text), ".")
 	i, err := strconv.ParseUint(index, 10, 64)

@@ -22,7 +22,7 @@ func TestEventString(t *testing.T) {
 		"c1 sends request c1.2 to n3: acquire /a (exclusive, session 3, owner 1, wait unlimited) (attempt 1)": Request{
 			Client: "c1", Call: 2, Attempt: 1, Node: "n3", Command: command,
 		},
-		"n3 responds to request c1.2: granted /a (exclusive, token 7, floor 5, count 1) (at 6.1)": Response{
+		"n3 responds to request c1.2: granted /a (exclusive, token 7, floor 5, count 1) (at entry 6/1)": Response{
 			Client: "c1", Call: 2, Node: "n3", Result: granted,
 		},
 		"a node responds to request c1.2: rejected (held)": Response{
@@ -39,7 +39,7 @@ func TestEventString(t *testing.T) {
 		"c1 receives an ack for its heartbeat sent at 1.000s: session 3 is valid until 4.000s": Sent{
 			Client: "c1", Session: 3, What: BeatHeartbeat, Sending: time.Second, TTL: 4 * time.Second, Grace: time.Second,
 		},
-		"watch c1/1: change: session 3 is granted /a (exclusive, owner 1, token 7, floor 5, at 6.1)": Watch{
+		"watch c1/1: change: session 3 is granted /a (exclusive, owner 1, token 7, floor 5, at entry 6/1)": Watch{
 			Watcher: "c1/1", Step: WatchChange, Change: grant,
 		},
 		"watch c1/1: begin (prefix /a)":    Watch{Watcher: "c1/1", Step: WatchBegin, Prefix: "/a"},

@@ -87,7 +87,7 @@ func (w *watches) step(seq uint64, e history.Watch) {
 	case history.WatchListing, history.WatchHistoryGone:
 		w.checked()
 		if one.known && e.After.Compare(one.after) < 0 {
-			w.broke([]uint64{one.seq, seq}, "watch %s received a listing at position %v after already reaching %v",
+			w.broke([]uint64{one.seq, seq}, "watch %s received a listing at %v after already reaching %v",
 				e.Watcher, e.After, one.after)
 		}
 		one.after = e.After

@@ -80,7 +80,7 @@ func TestWatchCatches(t *testing.T) {
 		}, "before it was committed"},
 		"a listing of the past": {func(r *run) {
 			r.record(history.Watch{Watcher: "w1", Step: history.WatchHistoryGone, After: history.Position{Index: 2}})
-		}, "received a listing at position 2.0"},
+		}, "received a listing at entry 2/0"},
 		"a gap after a listing": {func(r *run) {
 			r.record(history.Watch{Watcher: "w3", Step: history.WatchChange, Change: r.lastChange()})
 		}, "skipped"},

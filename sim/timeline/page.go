@@ -57,10 +57,10 @@ type page struct {
 func Page(w io.Writer, j *checker.Result) error {
 	r := newRun(j.History)
 	p := page{
-		Verdict: j.Verdict, Headline: "Nothing was found.", Command: replay(j, r), PlanFile: PlanFile,
+		Verdict: j.Verdict, Headline: "All checks passed.", Command: replay(j, r), PlanFile: PlanFile,
 		Findings: slices.Clone(j.Findings[:min(len(j.Findings), maxFindings)]),
 		Plan:     cmp.Or(r.Header().Plan, j.Plan.String()), End: millis(r.end), To: millis(r.end),
-		Facts: fmt.Sprintf("%s, %d events, target %s, seed %d", clock(r.end), len(r.Lines), r.Header().Target, r.Header().Seed),
+		Facts: fmt.Sprintf("%s, %d events, target %s, schedule seed %d", clock(r.end), len(r.Lines), r.Header().Target, r.Header().Seed),
 	}
 	p.PlanLink = template.URL("data:text/plain," + url.PathEscape(p.Plan))
 	for _, m := range catalog.All() {

@@ -169,7 +169,7 @@ func TestPageEscapesRunOutput(t *testing.T) {
 func TestPageWithoutAFindingOrAHistory(t *testing.T) {
 	j := partition(t)
 	j.Findings, j.Verdict = nil, checker.OK
-	require.Equal(t, "Nothing was found.", textOf(draw(t, j).all("h1")[0]))
+	require.Equal(t, "All checks passed.", textOf(draw(t, j).all("h1")[0]))
 	for _, log := range []*history.Log{nil, {}} {
 		d := draw(t, &checker.Result{
 			Verdict: checker.Crash, History: log, Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh\n\ngoroutine 1"}},

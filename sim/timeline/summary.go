@@ -48,25 +48,21 @@ func (r *run) moment(seq uint64, says string, f checker.Finding) moment {
 
 // named matches the names, IDs and log positions mentioned in a message.
 var named = regexp.MustCompile(
-	`\b(?:session|token|floor|term|entry|index|operation) \d+|\bat \d+\.\d+\b|\b(?:request|watch) [^\s:]+|\b[cn]\d+\b|(?:^|[ (])/[^\s,;:()]+`)
+	`\b(?:session|token|floor|term|entry|index|operation) \d+|\b(?:request|watch) [^\s:]+|\b[cn]\d+\b|(?:^|[ (])/[^\s,;:()]+`)
 
-var synonyms = strings.NewReplacer("floor ", "token ", "index ", "entry ", "at ", "entry ")
+var synonyms = strings.NewReplacer("floor ", "token ", "index ", "entry ")
 
 func namesIn(text string) []string {
 	names := named.FindAllString(text, -1)
 	for i, n := range names {
-		n = synonyms.Replace(strings.TrimLeft(n, " ("))
-		if strings.HasPrefix(n, "entry ") {
-			n, _, _ = strings.Cut(n, ".")
-		}
-		names[i] = n
+		names[i] = synonyms.Replace(strings.TrimLeft(n, " ("))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
 // varying matches the details to ignore when deduplicating events.
-var varying = regexp.MustCompile(`\d+(\.\d+)?(ns|µs|ms|s)\b|(at|sequence|applied entry|digest) [\w.]+`)
+var varying = regexp.MustCompile(`\d+(\.\d+)?(ns|µs|ms|s)\b|(at entry|at|sequence|applied entry|digest) [\w./]+`)
 
 // candidate is an event that may become part of the summary.
 type candidate struct {
