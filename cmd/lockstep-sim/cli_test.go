@@ -54,6 +54,10 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
+func TestDemoPlanIsValid(t *testing.T) {
+	require.NoError(t, parsed(t, demoPlan).Validate())
+}
+
 func TestMissingGuestHint(t *testing.T) {
 	t.Setenv(guestVariable, filepath.Join(t.TempDir(), "nothing.wasm"))
 	var out, errs bytes.Buffer

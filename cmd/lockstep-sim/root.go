@@ -50,6 +50,7 @@ injects faults. Independent checkers, called oracles, verify each run.
 Only WebAssembly runs, the default, replay exactly: the same build and seed give the same run on
 any machine. Native runs (--native, hunt) are faster, but goroutine scheduling varies.
 
+  demo      plant a bug, catch it, and shrink the failure
   swarm     run many seeds and summarize them
   hunt      run new seeds for a given time and turn each failure into a regression plan
   run       run one seed or one plan
@@ -86,7 +87,7 @@ Exit codes:
 	flags.StringVar(&a.native, "native", "",
 		"path to a native simulator (built by make native), which is faster than the guest but not deterministic")
 	flags.IntVar(&a.workers, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
-	root.AddCommand(a.swarmCommand(), a.huntCommand(), a.runCommand(),
+	root.AddCommand(a.demoCommand(), a.swarmCommand(), a.huntCommand(), a.runCommand(),
 		a.generateCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
 		a.mutantsCommand(), a.benchCommand(), a.kindsCommand(), a.marksCommand())
 	root.AddCommand(a.chaosCommands()...)

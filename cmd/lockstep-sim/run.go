@@ -120,6 +120,7 @@ client logs.`,
 	var log, once, noShrink bool
 	flags := cmd.Flags()
 	flags.StringVar(&history, "history", "", "save the history to this file")
+	flags.StringVar(&cfg.Timeline, "timeline", "", "write the run's timeline to this HTML file")
 	flags.BoolVar(&log, "log", false, "print the logs of nodes and clients to standard error")
 	flags.BoolVar(&once, "once", false, "skip the second run that checks determinism")
 	flags.BoolVar(&noShrink, "no-shrink", false, "do not shrink or save a failed run")
@@ -146,10 +147,13 @@ client logs.`,
 			if err == nil && history != "" {
 				err = os.WriteFile(history, kept.Bytes(), 0o644)
 			}
+			out := a.progress(format)
+			if err == nil && cfg.Timeline != "" {
+				err = swarm.WriteTimeline(cfg.Timeline, a.deps(play, out), j)
+			}
 			if err != nil {
 				return err
 			}
-			out := a.progress(format)
 			fmt.Fprint(out, swarm.Describe(run, o.replay))
 			var failure *swarm.Failure
 			if run.Verdict.Shrinkable() && !noShrink {
@@ -159,7 +163,7 @@ client logs.`,
 				}
 				failure = &f
 			}
-			return a.writeRun(format, run, j, failure)
+			return a.writeRun(format, runOutput{Run: run, Failure: failure, Timeline: cfg.Timeline}, j)
 		})
 	}
 	return cmd
@@ -168,14 +172,15 @@ client logs.`,
 // runOutput is the JSON or YAML output for one run.
 type runOutput struct {
 	swarm.Run
-	Failure *swarm.Failure    `json:"failure,omitempty"`
-	Faults  []nemesis.Tally   `json:"faults,omitempty"`
-	Marks   map[string]uint64 `json:"marks,omitempty"`
-	Checks  map[string]uint64 `json:"checks,omitempty"`
+	Failure  *swarm.Failure    `json:"failure,omitempty"`
+	Faults   []nemesis.Tally   `json:"faults,omitempty"`
+	Marks    map[string]uint64 `json:"marks,omitempty"`
+	Checks   map[string]uint64 `json:"checks,omitempty"`
+	Timeline string            `json:"timeline,omitempty"`
 }
 
-func (a *app) writeRun(format *render.Format, run swarm.Run, j *checker.Result, failure *swarm.Failure) error {
-	r := runOutput{Run: run, Failure: failure, Faults: j.Result.World.Faults, Checks: map[string]uint64{}, Marks: map[string]uint64{}}
+func (a *app) writeRun(format *render.Format, r runOutput, j *checker.Result) error {
+	r.Faults, r.Checks, r.Marks = j.Result.World.Faults, map[string]uint64{}, map[string]uint64{}
 	for name, o := range j.Oracles {
 		r.Checks[name] = o.Checks
 	}
@@ -187,8 +192,8 @@ func (a *app) writeRun(format *render.Format, run swarm.Run, j *checker.Result, 
 	if err := a.show(format, r, r.writeSummary); err != nil {
 		return err
 	}
-	fmt.Fprintln(a.progress(format), run.Line())
-	return errorOf(run.Verdict)
+	fmt.Fprintln(a.progress(format), r.Line())
+	return errorOf(r.Verdict)
 }
 
 // writeSummary prints the run's statistics.
@@ -203,5 +208,8 @@ func (r runOutput) writeSummary(w io.Writer) error {
 		}
 	}
 	_, err := fmt.Fprintf(w, "    faults: %s\n", cmp.Or(strings.Join(fired, ", "), "none"))
+	if err == nil && r.Timeline != "" {
+		_, err = fmt.Fprintf(w, "    timeline: %s\n", r.Timeline)
+	}
 	return err
 }

@@ -60,6 +60,7 @@ The command also fails if the runs had too little activity, unless you set --no-
 	flags.IntVar(&cfg.RepeatEvery, "again", cfg.RepeatEvery, "repeat every Nth run to check determinism (0 repeats only failing runs)")
 	flags.DurationVar(&cfg.TimeLimit, "within", 0, "stop starting new runs after this duration (default: no limit)")
 	flags.StringVar(&cfg.Histories, "histories", "", "store the history of every run in this directory")
+	flags.StringVar(&cfg.Timeline, "timeline", "", "write the timeline of the passing run with the most faults to this HTML file")
 	flags.BoolVar(&seeds.noGates, "no-gates", false, "do not fail if the runs had too little activity")
 	flags.BoolVar(&cfg.Coverage, "coverage", false,
 		"fail unless every possible fault fired, every coverage mark was reached and every oracle checked something")

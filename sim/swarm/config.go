@@ -44,6 +44,9 @@ type Config struct {
 	Dir string
 	// Histories is the directory for the histories of all runs. If it is empty, none are kept.
 	Histories string
+	// Timeline is the file for the timeline of the passing run with the most faults. If it is empty, or
+	// Deps.Page is nil, no timeline is written.
+	Timeline string
 	// MaxShrunk is the maximum number of failures to shrink, at most one of each class.
 	MaxShrunk int
 	// ShrinkRuns and ShrinkFor limit the runs and wall-clock time spent shrinking each failure. 0 means

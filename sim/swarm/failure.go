@@ -180,11 +180,14 @@ func (f Failure) String() string {
 			smallest = ShrunkFile
 			fmt.Fprintf(&b, "    shrunk plan:   %s\n", f.Small)
 		}
-		fmt.Fprintf(&b, "    timeline:      %s\n", filepath.Join(f.Dir, PictureFile))
+		fmt.Fprintf(&b, "    timeline:      %s\n", f.TimelineFile())
 		fmt.Fprintf(&b, "    keep it:       cp %s sim/testdata/plans/WHAT_HAPPENS.plan\n", filepath.Join(f.Dir, smallest))
 	}
 	return b.String()
 }
+
+// TimelineFile returns the path of the HTML timeline. It is valid only if Dir is set.
+func (f Failure) TimelineFile() string { return filepath.Join(f.Dir, PictureFile) }
 
 // shrunk reports whether the plan could be reduced.
 func (f Failure) shrunk() bool { return f.Left < f.Decisions }

@@ -45,6 +45,12 @@ type Report struct {
 	Lacks    []string  `json:"lacks,omitempty"`
 	Failures []Failure `json:"failures,omitempty"`
 
+	// Injected counts the injected faults by family and kind. It merges the variants of a kind.
+	Injected map[string]map[string]int `json:"injected,omitempty"`
+	// Timeline is the file with the timeline of the run with TimelineSeed, if one was written.
+	Timeline     string `json:"timeline,omitempty"`
+	TimelineSeed uint64 `json:"timeline_seed,omitzero"`
+
 	recipe Recipe
 	// federations counts the runs with several clusters.
 	federations int
@@ -93,6 +99,7 @@ func newReport(cfg Config) *Report {
 	r := &Report{
 		kinds: map[string]*KindTally{}, marks: map[string]*MarkTally{}, checks: map[string]*OracleTally{},
 		Rules: map[string]uint64{}, Pairs: Pairs{}, Victims: nemesis.Victims{}, recipe: cfg.Recipe,
+		Injected: map[string]map[string]int{},
 	}
 	if !cfg.Brief && cfg.MinRuns == 0 {
 		r.Planned = len(cfg.Seeds)
@@ -117,6 +124,7 @@ func (r *Report) add(i int, run Run, j *checker.Result, cfg Config) {
 	r.Virtual += run.Virtual
 	r.Wall += run.Wall
 	r.addKinds(j, cfg)
+	r.addInjectedFaults(j.Result.World.Faults)
 	for _, m := range j.Result.Marks {
 		t := tallyOf(r.marks, m.Mark, MarkTally{Mark: m.Mark})
 		t.Times += m.Times
@@ -165,6 +173,24 @@ func (r *Report) addKinds(j *checker.Result, cfg Config) {
 		for victim, n := range victims {
 			r.Victims.Add(kind, victim, n)
 		}
+	}
+}
+
+func (r *Report) addInjectedFaults(tallies []nemesis.Tally) {
+	for _, t := range tallies {
+		if t.Fired == 0 {
+			continue
+		}
+		effect := t.Kind
+		if strings.HasPrefix(effect, "on=") { // drop the triggering event
+			_, effect, _ = strings.Cut(effect, " ")
+		}
+		family := fault.KindOf(fault.New(effect)).Family
+		if r.Injected[family] == nil {
+			r.Injected[family] = map[string]int{}
+		}
+		kind, _, _ := strings.Cut(effect, " ")
+		r.Injected[family][kind] += t.Fired
 	}
 }
 

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
 	"lockstep/linearizability/history"
+	"lockstep/sim/checker"
 	"lockstep/sim/monitors"
 )
 
@@ -23,15 +25,19 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	c := r.Counts
 	fmt.Fprintf(&b, "\nSimulated %s of cluster time in %s.\n", formatDuration(r.Virtual), formatDuration(r.Elapsed))
 	fmt.Fprintf(&b, "  Workload  %s client operations, %s locks granted\n", number(c.Operations), number(c.Grants))
-	fmt.Fprintf(&b, "  Faults    %s injected, such as crashes, partitions and clock jumps\n", number(c.Faults))
 	fmt.Fprintf(&b, "  Checked   %s\n", r.checked())
 	fmt.Fprintf(&b, "  Coverage  %d of %d protocol rules, %d of %d rare code paths\n",
 		len(r.Rules), len(monitors.Rules()), len(r.Marks)-len(r.Unreached()), len(r.Marks))
+	fmt.Fprintf(&b, "  Faults    %s injected (bin/lockstep-sim kinds describes them)\n", number(c.Faults))
+	r.writeInjectedFaults(&b)
+	if r.Timeline != "" {
+		fmt.Fprintf(&b, "  Timeline  Open %s in a browser to see seed %d.\n", r.Timeline, r.TimelineSeed)
+	}
 	if worst.Digest == (Digest{}) {
 		b.WriteString("  Replay    These runs were native. Only WebAssembly runs replay exactly.\n\n")
 	} else {
 		fmt.Fprintf(&b, "  Replay    These runs used WebAssembly, the only mode that replays exactly:\n            %s\n\n",
-			r.recipe.Command(worst.Seed))
+			r.recipe.Command(r.seedToReplay(worst)))
 	}
 	for _, lack := range r.Lacks {
 		fmt.Fprintf(&b, "too little happened: %s\n", lack)
@@ -52,6 +58,34 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// seedToReplay returns the seed for the example replay command. It prefers a failure, then the run
+// whose timeline was written.
+func (r *Report) seedToReplay(worst Run) uint64 {
+	if worst.Verdict == checker.OK && r.Timeline != "" {
+		return r.TimelineSeed
+	}
+	return worst.Seed
+}
+
+// writeInjectedFaults writes the counts for each family of faults, with the most frequent kinds first.
+func (r *Report) writeInjectedFaults(b *strings.Builder) {
+	const maxLineWidth = 100
+	for _, family := range slices.Sorted(maps.Keys(r.Injected)) {
+		counts := r.Injected[family]
+		kinds := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
+		line := fmt.Sprintf("    %-11s", family)
+		for _, kind := range kinds {
+			item := fmt.Sprintf(" %d %s,", counts[kind], kind)
+			if len(line)+len(item) > maxLineWidth {
+				b.WriteString(line + "\n")
+				line = fmt.Sprintf("    %-11s", "")
+			}
+			line += item
+		}
+		b.WriteString(strings.TrimSuffix(line, ",") + "\n")
+	}
 }
 
 // checked lists the oracles that had something to check, five per line.

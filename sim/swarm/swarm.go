@@ -31,11 +31,13 @@ type swarm struct {
 	report       *Report
 	taken        int // the number of seeds that workers have taken
 	balancer     *Balancer
+	// timelineRun is the passing run with the most faults so far. It is kept only for Config.Timeline.
+	timelineRun *checker.Result
 }
 
 // RunAll runs every seed and then investigates the failures. If ctx is canceled, it immediately
 // returns a partial report marked as interrupted. An invalid cfg returns ErrConfig. Any other error
-// means that a run could not start, and the report is still valid.
+// means that a run could not start or the timeline could not be written, and the report is still valid.
 func RunAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -67,7 +69,20 @@ func RunAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	if ctx.Err() == nil {
 		s.investigate(ctx)
 	}
-	return s.report, nil
+	if s.timelineRun == nil {
+		return s.report, nil
+	}
+	s.report.Timeline = cfg.Timeline
+	return s.report, WriteTimeline(cfg.Timeline, deps, s.timelineRun)
+}
+
+// WriteTimeline renders a run with deps.Page and saves it in file.
+func WriteTimeline(file string, deps Deps, j *checker.Result) error {
+	var page bytes.Buffer
+	if err := deps.Page(&page, j); err != nil {
+		return err
+	}
+	return os.WriteFile(file, page.Bytes(), 0o644)
 }
 
 // next returns the next seed and its position, or false if the swarm is done.
@@ -122,6 +137,10 @@ func (s *swarm) seed(ctx context.Context, i int, seed uint64) error {
 	defer s.mu.Unlock()
 	s.report.add(i, run, j, s.cfg)
 	s.printProgress(run)
+	wantsTimeline := s.cfg.Timeline != "" && s.deps.Page != nil && run.Verdict == checker.OK
+	if wantsTimeline && (s.timelineRun == nil || j.Counts.Faults > s.timelineRun.Counts.Faults) {
+		s.timelineRun, s.report.TimelineSeed = j, seed
+	}
 	if run.unrepeatableFailure() {
 		return s.saveFailure(run, p, history.Bytes(), j)
 	}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -127,9 +128,43 @@ func TestEverySeedIsPlayedAndSomeTwice(t *testing.T) {
 	var summary, table strings.Builder
 	require.NoError(t, r.WriteSummary(&summary))
 	assert.Contains(t, summary.String(), "PASS: no violations in 20 runs (2 repeated")
-	assert.Less(t, strings.Count(summary.String(), "\n"), 15)
+	faultLines := len(regexp.MustCompile(`(?m)^    [a-z ]{11} \d+ `).FindAllString(summary.String(), -1))
+	assert.Less(t, strings.Count(summary.String(), "\n")-faultLines, 15)
 	require.NoError(t, r.WriteTable(&table))
 	assert.Regexp(t, `reference-model +140`, table.String())
+}
+
+func TestSummaryListsFaultsAndWritesATimeline(t *testing.T) {
+	w := newWorld(func(j *checker.Result, _ int) {
+		j.Result.World.Faults = []nemesis.Tally{
+			{Kind: "partition shape=ring", Fired: 1},
+			{Kind: "on=elected partition shape=split", Fired: 2},
+			{Kind: "loss", Fired: 1},
+			{Kind: "crash", Fired: 4},
+			{Kind: "rot", Missed: 1},
+		}
+		if j.Plan.Seed == (Recipe{}).Generate(2).Seed {
+			j.Counts.Faults = 9
+		}
+	})
+	cfg := Config{Seeds: SeedsFrom(1, 3), Workers: 2, Timeline: filepath.Join(t.TempDir(), "timeline.html")}
+	r, err := RunAll(t.Context(), cfg, Deps{
+		Simulate: w.play, Now: clockwork.NewFakeClock().Now,
+		Page: func(page io.Writer, j *checker.Result) error {
+			_, err := fmt.Fprint(page, j.Counts.Faults, " faults")
+			return err
+		},
+	})
+	require.NoError(t, err)
+	var summary strings.Builder
+	require.NoError(t, r.WriteSummary(&summary))
+	assert.Contains(t, summary.String(), "\n    network     9 partition, 3 loss\n    process     12 crash\n"+
+		"  Timeline  Open "+cfg.Timeline+" in a browser to see seed 2.\n")
+	assert.NotContains(t, summary.String(), "    disk")
+	assert.Contains(t, summary.String(), "make sim SEED=2\n")
+	page, err := os.ReadFile(cfg.Timeline)
+	require.NoError(t, err)
+	assert.Equal(t, "9 faults", string(page))
 }
 
 func TestHistoriesAreKept(t *testing.T) {

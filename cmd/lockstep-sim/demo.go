@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	_ "embed"
+	"fmt"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/chaos/plan"
+	"lockstep/linearizability/history"
+	"lockstep/sim/checker"
+	"lockstep/sim/swarm"
+)
+
+//go:embed demo.plan
+var demoPlan string
+
+const demoIntroduction = `Planting a bug in the Go client: it keeps using a lock until the server reports the loss, instead
+of tracking its own deadline. See sim/mutants/catalog/valid-until-told.patch.
+
+Running three nodes and three clients through a partition, crashes and pauses.
+`
+
+func (a *app) demoCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "demo",
+		Short: "Plant a bug, catch it, and shrink the failure",
+		Long: `Enables a deliberate bug in the Go client, and runs a fixed plan in which the bug lets two clients
+hold the same lock. It then shrinks the failure and saves its timeline in the --out directory.
+Exits with 0 if the bug was caught.
+
+The demo needs the guest that includes mutants. "make sim-demo" builds it and runs this command.`,
+		Example: "  lockstep-sim demo",
+		Args:    noArguments,
+	}
+	cfg := swarm.DefaultConfig(2) // a fixed number of workers gives the same result on every machine
+	// This is enough to remove the irrelevant faults and steps. More runs would only shorten the
+	// durations, until the overlap is too brief to see in the timeline.
+	cfg.ShrinkRuns = 36
+	cfg.Recipe = swarm.Recipe{
+		Mutants: []string{"valid-until-told"},
+		// A protocol rule would report the bug before it has any effect.
+		Disabled: []string{history.OracleProtocolRules},
+	}
+	failureFlags(cmd, &cfg)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		a.needsMutants = true
+		return a.withRunner(cmd.Context(), func(simulate swarm.Simulate) error { return a.runDemo(cmd.Context(), cfg, simulate) })
+	}
+	return cmd
+}
+
+func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simulate) error {
+	p, err := plan.Parse(demoPlan)
+	if err != nil {
+		return err
+	}
+	fmt.Fprint(a.stdout, demoIntroduction)
+	result, err := simulate(ctx, p, cfg.Options())
+	if err != nil {
+		return err
+	}
+	fmt.Fprint(a.stdout, swarm.Describe(swarm.RunOf(p.Seed, result), "" /* replay */))
+	if result.Verdict != checker.Safety || result.Counts.Overlaps == 0 {
+		return fmt.Errorf("%w: the run did not have two holders", errCheckFailed)
+	}
+	const name = "demo"
+	failure, err := swarm.Investigate(ctx, a.deps(requireTwoHolders(simulate), a.stdout), cfg, swarm.Case{
+		Name: name, Plan: p, Options: cfg.Options(), Class: swarm.ClassOf(result.Verdict, result.Findings),
+		Replay: cfg.CommandOf(filepath.Join(cfg.Dir, name, swarm.GeneratedFile)),
+	})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(a.stdout, "\nCAUGHT: open %s in a browser to see the two holders.\n", failure.TimelineFile())
+	return nil
+}
+
+// requireTwoHolders discards failures without overlapping grants. Otherwise the shrinker would remove
+// the second client, because one client that uses an expired grant already violates exclusion.
+func requireTwoHolders(simulate swarm.Simulate) swarm.Simulate {
+	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
+		result, err := simulate(ctx, p, opts)
+		if err == nil && result.Counts.Overlaps == 0 {
+			result.Verdict, result.Findings = checker.OK, nil
+		}
+		return result, err
+	}
+}
