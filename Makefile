@@ -30,15 +30,15 @@ test: tier ## unit and smoke tests (RUN=regexp); needs only Go, make and git
 
 ci: export CI := true
 ci: tier ## deterministic checks for every merge (setup: .ci/install ci)
-	@$(TIER) $(TEST_PARTS) generate-check:10m ui-check:5m docs:5m lint:20m properties:5m e2e-ci:5m \
-	  conformance-ci:10m sim-ci:20m wasip1:5m tla-ci:5m
+	@$(TIER) $(TEST_PARTS) unit-tools:15m e2e-short:10m generate-check:10m ui-check:5m docs:5m lint:20m \
+	  properties:5m e2e-ci:5m conformance-ci:10m sim-ci:20m wasip1:5m tla-ci:5m
 
 nightly: export CI := true
 nightly: export STRICT := 1
 nightly: export SHARD ?= $(shell date -u +%u)/7
 nightly: tier ## slow tests and random searches (as root; setup: .ci/install nightly)
 	@$(TIER) plans:20m sim-replay:10m unit:25m race:25m mypy:2m e2e:35m redis-clients:10m chaos-plans:10m \
-	  conformance:20m mutants:20m mutants-operator:15m hunt:25m hunt-properties:5m fuzz:15m
+	  conformance:20m mutants:20m mutants-operator:15m sim-demo:15m hunt:25m hunt-properties:5m fuzz:15m
 
 release-check: export STRICT := 1
 release-check: tier ## packaging, Kubernetes, browser, all of TLA+, all mutants; takes hours
@@ -48,8 +48,11 @@ release-check: tier ## packaging, Kubernetes, browser, all of TLA+, all mutants;
 
 ##@ Verify
 
-sim: simulator guest ## simulate clusters under faults for two minutes (SEED=n replays, SEEDS=n runs more)
-	@$(SIM) $(SIM_COMMAND) $(if $(TIME),--time $(TIME)) $(if $(TRANSPORT),--transport $(TRANSPORT)) $(SIM_ARGS)
+sim: sim-build-notice simulator guest ## simulate clusters under faults for two minutes (SEED=n replays, SEEDS=n runs more)
+	@$(SIM) $(SIM_COMMAND) --timeline $(BIN)/timeline.html $(if $(TIME),--time $(TIME)) $(if $(TRANSPORT),--transport $(TRANSPORT)) $(SIM_ARGS)
+
+sim-demo: sim-build-notice simulator mutant-guest ## plant a bug, catch it, shrink the failure and write its timeline
+	@$(SIM) demo
 
 chaos: simulator chaos-node ## inject faults into real processes (TIME=1m, SEED=n)
 	@$(SIM) chaos --time $(or $(TIME),1m) $(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)

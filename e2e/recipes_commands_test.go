@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
-	_ "modernc.org/sqlite" // for the fenced update
 
 	"lockstep/e2e/harness"
 	"lockstep/internal/testenv"
@@ -141,6 +140,7 @@ func runCronJob(t *testing.T, p *exampleEnv, code string) {
 
 // runFencedUpdate runs the command twice and delivers the updates to the database out of order.
 func runFencedUpdate(t *testing.T, p *exampleEnv, code string) {
+	testenv.SQLite(t)
 	p.program(t, "psql", "#!/bin/sh\necho \"$3\" >>\"${0%/*}/log\"\necho done\n")
 	runCommands(t, p, code)
 	runCommands(t, p, code)

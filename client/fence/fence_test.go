@@ -11,11 +11,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	_ "modernc.org/sqlite"
 	"pgregory.net/rapid"
 
 	"lockstep/client"
 	"lockstep/client/fence"
+	"lockstep/internal/testenv"
 )
 
 // openSQLite opens a database file that several connections may write to.
@@ -26,6 +26,7 @@ func openSQLite(tb testing.TB, fences fence.SQL) *sql.DB {
 
 func reopen(tb testing.TB, file string, fences fence.SQL) *sql.DB {
 	tb.Helper()
+	testenv.SQLite(tb)
 	db, err := sql.Open("sqlite",
 		"file:"+file+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)&_txlock=immediate")
 	require.NoError(tb, err)
@@ -35,12 +36,11 @@ func reopen(tb testing.TB, file string, fences fence.SQL) *sql.DB {
 }
 
 // stores returns all implementations of Store.
-func stores(tb testing.TB) map[string]func() fence.Store {
-	tb.Helper()
-	return map[string]func() fence.Store{
-		"memory": func() fence.Store { return new(fence.Memory) },
-		"sql":    func() fence.Store { return fence.SQL{}.Store(openSQLite(tb, fence.SQL{})) },
-		"sql with $1": func() fence.Store {
+func stores() map[string]func(testing.TB) fence.Store {
+	return map[string]func(testing.TB) fence.Store{
+		"memory": func(testing.TB) fence.Store { return new(fence.Memory) },
+		"sql":    func(tb testing.TB) fence.Store { return fence.SQL{}.Store(openSQLite(tb, fence.SQL{})) },
+		"sql with $1": func(tb testing.TB) fence.Store {
 			fences := fence.SQL{Table: "other_name", Dollar: true}
 			return fences.Store(openSQLite(tb, fences))
 		},
@@ -48,9 +48,9 @@ func stores(tb testing.TB) map[string]func() fence.Store {
 }
 
 func TestGuard(t *testing.T) {
-	for name, store := range stores(t) {
+	for name, store := range stores() {
 		t.Run(name, func(t *testing.T) {
-			g, ctx := fence.New(store()), t.Context()
+			g, ctx := fence.New(store(t)), t.Context()
 			require.NoError(t, g.Check(ctx, "r", 1, 0))
 			require.NoError(t, g.Check(ctx, "r", 4, 3), "a new holder")
 			require.NoError(t, g.Check(ctx, "r", 5, 4), "the next")
@@ -118,9 +118,9 @@ func TestFloorsSurviveRestart(t *testing.T) {
 // TestProp_GuardAgreesWithModel compares each store with a map of the highest floors. No accepted
 // write may have a token at or below a floor seen before it.
 func TestProp_GuardAgreesWithModel(t *testing.T) {
-	for name, store := range stores(t) {
+	for name, store := range stores() {
 		t.Run(name, func(t *testing.T) {
-			g := fence.New(store())
+			g := fence.New(store(t))
 			run := 0
 			rapid.Check(t, func(t *rapid.T) {
 				run++ // the runs share a database, so each one uses different resources

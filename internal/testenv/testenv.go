@@ -6,7 +6,9 @@
 package testenv
 
 import (
+	"database/sql"
 	"os/exec"
+	"slices"
 	"testing"
 )
 
@@ -28,5 +30,14 @@ func Slow(t testing.TB, why string) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("not with -short: " + why)
+	}
+}
+
+// SQLite skips the test unless the SQLite driver is linked. The driver takes a minute to compile, so
+// test packages import it in a file with the sqlite build tag, which `make test` does not set.
+func SQLite(t testing.TB) {
+	t.Helper()
+	if !slices.Contains(sql.Drivers(), "sqlite") {
+		t.Skip("needs -tags sqlite")
 	}
 }

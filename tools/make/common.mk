@@ -14,7 +14,7 @@ DATA  ?= $(or $(LOCKSTEP_DATA),./data)
 NODES ?= 3
 COUNT ?= 3
 
-# A commit after the release tag has a version such as 0.1.0-5-gabc.
+# A commit after the release tag has a version such as 0.2.0-5-gabc.
 VERSION ?= $(patsubst v%,%,$(shell git describe --tags --match v$(RELEASE) --dirty 2>/dev/null || echo $(RELEASE)))
 LDFLAGS := -s -w -X lockstep/cmd/internal/version.version=$(VERSION)
 # No -trimpath, so that binaries share the build cache with `go test`.
@@ -26,7 +26,7 @@ TIER = exec $(BIN)/tier -make '$(MAKE)' -name $@ -skip '$(SKIP)' -findings '$(ab
 HELP := awk -F ':.*\#\# ' '/^\#\#@ / { print "\n" substr($$0, 5) } /^[a-z0-9-]+:.*\#\# / { printf "  %-17s %s\n", $$1, $$2 }'
 
 # Trade memory for speed in compilers, linters and unit tests. Node processes keep Go's default.
-unit-short unit properties hunt-properties mutants-operator race race-all cover alerts wazero wasip1: export GOGC ?= 400
+unit-short unit-tools unit properties hunt-properties mutants-operator race race-all cover alerts wazero wasip1: export GOGC ?= 400
 lint generate fuzz release dist: export GOGC ?= 400
 
 # Fail on an empty list; otherwise go test would silently test the root package.
@@ -57,10 +57,10 @@ CONDA_INSTALL = rm -rf '$(abspath $(@D)/..)'; ! command -v micromamba > /dev/nul
 .PHONY: service simulator tier
 
 service: ## build only lockstepd and lockstep
-	@$(COMPILE) 'lockstepd and lockstep' $(GO_BUILD) -v -o $(BIN)/ ./cmd/lockstepd ./cmd/lockstep
+	@$(COMPILE) 'lockstepd and lockstep' 3 $(GO_BUILD) -v -o $(BIN)/ ./cmd/lockstepd ./cmd/lockstep
 
 simulator: ## build only lockstep-sim
-	@$(COMPILE) lockstep-sim $(GO_BUILD) -v -o $(BIN)/ ./cmd/lockstep-sim
+	@$(COMPILE) lockstep-sim 1 $(GO_BUILD) -v -o $(BIN)/ ./cmd/lockstep-sim
 
 tier:
 	@$(GO) build -o $(BIN)/ ./tools/tier

@@ -8,8 +8,12 @@ NATIVE := $(BIN)/world.test
 # three times slower.
 SIM_COMMAND = $(if $(SEED),run --seed $(SEED),swarm $(if $(SEEDS),--seeds $(SEEDS),--within 75s --transport plain --no-gates))
 
-.PHONY: guest native chaos-node wasip1 sim-ci sim-replay plans hunt sim-coverage reaches admit holds history wazero chaos-plans
+.PHONY: sim-build-notice guest native chaos-node wasip1 sim-ci sim-replay plans hunt sim-coverage reaches admit holds history wazero chaos-plans
 .PHONY: mutants mutants-operator mutants-tla mutants-chaos mutant-guest
+
+sim-build-notice:
+	@[ -e $(GUEST) ] || [ -e $(BIN)/mutants/guest.wasm ] || \
+	  echo 'The simulator has to be built first, which takes four to six minutes on two cores.' >&2
 
 guest: ## build the simulation for WebAssembly, where runs replay exactly
 	@$(SCRIPTS)/build-sim.sh guest

@@ -2,8 +2,12 @@
 
 # CI=true fixes rapid's random cases, and shuffles the tests with a fixed seed. Other runs do not
 # shuffle, because that would disable Go's test cache. `make lint` runs go vet.
-GO_TEST = $(if $(CI),RAPID_SEED=1) $(GO) test -json -vet=off $(if $(CI),-shuffle=1) $(if $(RUN),-run '$(RUN)')
+GO_TEST = $(if $(CI),RAPID_SEED=1) $(GO) test -json -vet=off -tags '$(TEST_TAGS)' $(if $(CI),-shuffle=1) $(if $(RUN),-run '$(RUN)')
 E2E = LOCKSTEP_E2E_BIN='$(abspath $(BIN))' $(GO_TEST) -count=1 -timeout 30m
+
+# SQLite takes a minute to compile, so `make test` skips the tests that need it.
+TEST_TAGS := sqlite
+unit-short smoke selected: TEST_TAGS :=
 
 # REPORT formats the output of GO_TEST and lists the skipped tests. It fails if no test ran, and with
 # STRICT=1 also if a test lacked a dependency. gotestsum is built first, because `go test` fails if
@@ -12,18 +16,25 @@ REPORT = $(shell $(GO) tool -modfile=tools/deps/go.mod -n gotestsum) \
   --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile $(BIN)/$@.json --raw-command -- cat && \
   $(GO) run ./tools/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
 
+# The unit tests of `make test`: the product, and the simulated run in sim/runner. TOOL_PACKAGES is the rest.
+PRODUCT_PACKAGES = $(patsubst %,./%/...,api client cmd/internal cmd/lockstep cmd/lockstepd engine gateway internal nodes transport) ./sim/runner
+TOOL_PACKAGES = $(call nonempty,tool packages,$(filter-out $(shell $(GO) list $(PRODUCT_PACKAGES)),$(UNIT_PACKAGES)))
 UNIT_PACKAGES = $(call nonempty,unit packages,$(shell $(GO) list ./... | grep -v '^lockstep/e2e'))
 E2E_PACKAGES = $(call nonempty,e2e packages,$(shell $(GO) list ./e2e/... | grep -v /conformance))
 PROPERTY_PACKAGES = $(call nonempty,property tests,$(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestProp' .))))
 
-.PHONY: unit-short smoke selected unit properties hunt-properties race race-all cover fuzz alerts
-.PHONY: e2e e2e-ci conformance conformance-ci mutants-clients languages redis-clients redis-failover kubernetes browser screenshots
+.PHONY: unit-short unit-tools smoke selected unit properties hunt-properties race race-all cover fuzz alerts
+.PHONY: e2e e2e-short e2e-ci conformance conformance-ci mutants-clients languages redis-clients redis-failover kubernetes browser screenshots
 
-unit-short: ## the quick unit tests
-	@$(GO_TEST) -short -timeout 10m $(UNIT_PACKAGES) | $(REPORT)
+unit-short: ## the product's quick unit tests, and one simulated run
+	@$(GO_TEST) -short -timeout 10m $(PRODUCT_PACKAGES) | $(REPORT)
 
-smoke: service ## the quick end-to-end tests
-	@$(E2E) -short $(E2E_PACKAGES) | $(REPORT)
+unit-tools: ## the quick unit tests of the simulator, checkers and tools, and those that need SQLite
+	@$(GO_TEST) -short -timeout 10m $(TOOL_PACKAGES) ./client/fence | $(REPORT)
+
+SMOKE_TESTS := ^Test(DevClusterRunsReadmeCommands|ClientKilled|AllNodesKilledAtOnceAndRestarted)$$
+smoke: service ## a few tests on real processes
+	@$(E2E) -short -run '$(SMOKE_TESTS)' ./e2e | $(REPORT)
 
 # `make test RUN=...` needs a single report, because the pattern may match in only one of its parts.
 selected: service
@@ -71,6 +82,9 @@ $(OTEL_PYTHON):
 e2e: export LOCKSTEP_E2E_OTEL_PYTHON := $(abspath $(OTEL_PYTHON))
 e2e: service $(OTEL_PYTHON) $(HELM) ## all end-to-end tests, with real databases and application servers
 	@PATH="$$PATH:$(abspath $(dir $(HELM)))" $(E2E) $(E2E_PACKAGES) | $(REPORT)
+
+e2e-short: service ## the quick end-to-end tests
+	@$(E2E) -short $(E2E_PACKAGES) | $(REPORT)
 
 e2e-ci: STRICT := 1
 e2e-ci: service ## the end-to-end tests for CI: curl, Python, leader kills, an upgrade, the CLI

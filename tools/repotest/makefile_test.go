@@ -60,7 +60,7 @@ func TestReportsOfTests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), "make", "unit-short", "CI=true", "RUN=", "BIN="+t.TempDir(), c.setting,
-				"UNIT_PACKAGES=./tools/skips/testdata/"+c.folder)
+				"PRODUCT_PACKAGES=./tools/skips/testdata/"+c.folder)
 			out, err := cmd.CombinedOutput()
 			require.Error(t, err, "%s", out)
 			for _, text := range c.says {

@@ -16,7 +16,7 @@ case $kind in
   guest)
     "${weave[@]}"
     # Omit paths and VCS data so that the binary is reproducible and its machine code stays cached.
-    GOOS=wasip1 GOARCH=wasm tools/scripts/compile.sh 'the WebAssembly simulation' "$GO" build -v -overlay "$overlay" \
+    GOOS=wasip1 GOARCH=wasm tools/scripts/compile.sh 'the WebAssembly simulation' 2 "$GO" build -v -overlay "$overlay" \
       -modfile=sim/guest.mod -tags probes -trimpath -buildvcs=false -ldflags '-s -w' -o "$out/guest.wasm" ./sim/guest
     ;;
   native)
@@ -24,12 +24,12 @@ case $kind in
     "${weave[@]}" --runtime "$("$GO" env GOROOT)"
     flags=(-overlay "$overlay" -tags probes,wazero)
     # `go test -c` cannot report progress, so compile the dependencies first.
-    tools/scripts/compile.sh 'the native simulation' "$GO" build -v "${flags[@]}" ./sim/runner
+    tools/scripts/compile.sh 'the native simulation' 2 "$GO" build -v "${flags[@]}" ./sim/runner
     "$GO" test -c -vet=off "${flags[@]}" -o "$out/world.test" ./sim/runner
     ;;
   node)
     "${weave[@]}"
-    tools/scripts/compile.sh 'lockstepd with probes' "$GO" build -v -overlay "$overlay" \
+    tools/scripts/compile.sh 'lockstepd with probes' 1 "$GO" build -v -overlay "$overlay" \
       -tags probes -ldflags '-s -w' -o "$out/chaos/lockstepd" ./cmd/lockstepd
     ;;
   *) exit 64 ;;

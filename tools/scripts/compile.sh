@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Usage: compile.sh LABEL go build -v ...
+# Usage: compile.sh LABEL MINUTES go build -v ...
 # Runs a Go build, and replaces its list of modules and packages with an occasional progress line.
-# A cached build prints nothing.
+# MINUTES is roughly how long the first build takes on two cores. A cached build prints nothing.
 set -euo pipefail
 
-label=$1
-shift
+label=$1 minutes=$2
+shift 2
 
 GOGC=${GOGC:-400} "$@" 2>&1 | {
   modules=0 packages=0 next_report=0
@@ -19,7 +19,7 @@ GOGC=${GOGC:-400} "$@" 2>&1 | {
       continue
     fi
     if ((next_report == 0)); then
-      echo "Building $label (the first build takes a few minutes)"
+      echo "Building $label (about $minutes min on two cores, the first time)"
     elif ((SECONDS >= next_report)); then
       echo "  ${SECONDS}s: $status"
     else

@@ -14,4 +14,4 @@ install_prebuilt() {
 }
 
 rm -rf "$prefix"
-install_prebuilt || GOBIN=$prefix/bin tools/scripts/compile.sh "$package $version" "$GO" install -v "$source@v$version"
+install_prebuilt || GOBIN=$prefix/bin tools/scripts/compile.sh "$package $version" 3 "$GO" install -v "$source@v$version"

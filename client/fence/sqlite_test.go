@@ -1,0 +1,5 @@
+//go:build sqlite
+
+package fence_test
+
+import _ "modernc.org/sqlite" // see testenv.SQLite

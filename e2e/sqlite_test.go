@@ -1,0 +1,5 @@
+//go:build sqlite
+
+package e2e
+
+import _ "modernc.org/sqlite" // see testenv.SQLite
