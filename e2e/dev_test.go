@@ -142,14 +142,12 @@ func readmeScripts(t *testing.T) []string {
 	return scripts
 }
 
-// The Go program in the README must match the example that is compiled and tested.
-func TestReadmeShowsTheExample(t *testing.T) {
-	readme, err := os.ReadFile("../README.md")
-	require.NoError(t, err)
+// The Go code on the documentation's home page must match the example that is compiled and tested.
+func TestDocsHomePageShowsTheExample(t *testing.T) {
 	program, err := os.ReadFile("../docs/examples/firstlock/main.go")
 	require.NoError(t, err)
-	_, code, _ := strings.Cut(string(program), "\n") // without the package comment
-	require.Contains(t, string(readme), "```go\n"+code+"```")
+	unindented := strings.ReplaceAll(string(program), "\n\t", "\n")
+	require.Contains(t, unindented, codeAfter(t, "../docs/README.md", "```go"))
 }
 
 // workplace returns a temporary directory in which `bin/lockstep` and `go run ./examples` work as they

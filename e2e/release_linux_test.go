@@ -74,13 +74,19 @@ func checkReleasedFiles(t *testing.T, folder string) {
 	}
 }
 
-// runReadmeExamples runs the README examples with the released binaries and client packages.
+// runReadmeExamples runs the first example for each language with the released binaries and client packages.
 func runReadmeExamples(t *testing.T, folder string) {
 	bin := t.TempDir()
 	install := block(t, forThisProcessor(operatorPages(t)), "## 1. Install the tools", "sh")
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
-	for language, file := range map[string]string{"python": "first.py", "ts": "first.mjs", "go": "first.go"} {
-		require.NoError(t, os.WriteFile(filepath.Join(folder, file), []byte(codeAfter(t, "../README.md", "```"+language)), 0o600))
+	goProgram, err := os.ReadFile("../docs/examples/firstlock/main.go")
+	require.NoError(t, err)
+	for file, code := range map[string]string{
+		"first.py":  codeAfter(t, "../README.md", "```python"),
+		"first.mjs": codeAfter(t, "../client/typescript/README.md", "```ts"),
+		"first.go":  string(goProgram),
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(folder, file), []byte(code), 0o600))
 	}
 	succeedIn(t, folder, "sh", "-ec", strings.NewReplacer("sudo ", "", "/usr/local/bin", bin).Replace(install))
 	dev := harness.Start(t, harness.Command{Path: filepath.Join(bin, "lockstepd"), Args: []string{"dev"}, Dir: folder})
@@ -90,9 +96,9 @@ func runReadmeExamples(t *testing.T, folder string) {
 		"python3 -m venv venv; venv/bin/pip install ./lockstep_client-*.whl; venv/bin/python first.py",
 		"npm install --prefix . ./lockstep-client-*.tgz; node first.mjs",
 		"tar -xzf lockstep_*_source.tar.gz; go mod init first; " +
-			"go mod edit -require lockstep@v0.1.0 -replace lockstep=$(echo ./lockstep_*_source); go mod tidy; go run first.go",
+			"go mod edit -require lockstep@v0.2.0 -replace lockstep=$(echo ./lockstep_*_source); go mod tidy; go run first.go",
 	} {
-		assert.Regexp(t, `holding with token \d+`, succeedIn(t, folder, "sh", "-ec", commands))
+		assert.Regexp(t, `with token \d+`, succeedIn(t, folder, "sh", "-ec", commands))
 	}
 }
 

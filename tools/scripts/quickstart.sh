@@ -34,6 +34,7 @@ until grep -q 'The cluster is healthy' "$log"; do
   sleep 1
 done
 echo "The cluster was ready after ${SECONDS}s."
-mask_token() { sed -E 's/[0-9]{16}/TOKEN/'; }
-bash -ec "$(block 2)" | mask_token | diff - <(block 3 | mask_token)
-bash -ec "$(block 4)"
+bash -ec "$(block 2)" | grep -E '^holding with token [0-9]{16}$'
+SECONDS=0
+make test
+echo "make test took ${SECONDS}s."
