@@ -1,13 +1,13 @@
 # Everyday targets. The rest are in tools/make, and `make help-all` lists them.
 
 # The version of this source tree. A test compares it with the clients, the chart and the docs.
-RELEASE := 0.1.0
+RELEASE := 0.2.0
 
 include tools/make/common.mk
 include tools/make/test.mk tools/make/sim.mk tools/make/tla.mk tools/make/lint.mk
 include tools/make/bench.mk tools/make/release.mk
 
-.PHONY: run demo build test ci nightly release-check sim chaos tla fmt lint generate docs clean help help-all
+.PHONY: run demo build test ci nightly release-check sim sim-demo chaos tla fmt lint generate docs clean help help-all
 
 ##@ Build and run
 

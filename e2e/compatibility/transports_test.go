@@ -16,7 +16,7 @@ import (
 	"lockstep/transport/quic"
 )
 
-// The recordings do not cover transport framing. This test hard-codes the bytes that version 0.1.0
+// The recordings do not cover transport framing. This test hard-codes the bytes that version 0.2.0
 // sends to open a stream over TCP.
 func TestTransportsOfTheFirstRelease(t *testing.T) {
 	require.Equal(t, "lockstep/1", quic.Protocol)
