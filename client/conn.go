@@ -158,7 +158,7 @@ func (l *link) dial(ctx context.Context, address string, ignoreEpoch bool) (*con
 // keeps the original error, which includes DNS details.
 func dialError(address string, err error) error {
 	if errors.Is(err, transport.ErrNotTLS) {
-		return fmt.Errorf("%s: %w", address, transport.ErrNotTLS)
+		return transport.ErrNotTLS
 	}
 	if _, is := netip.ParseAddrPort(address); is == nil &&
 		(errors.Is(err, context.DeadlineExceeded) || errors.Is(err, transport.ErrUnreachable)) {
