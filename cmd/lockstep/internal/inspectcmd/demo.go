@@ -2,6 +2,8 @@ package inspectcmd
 
 import (
 	"errors"
+	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -33,7 +35,8 @@ Requires the acquire permission on /demo-shop.`,
 			defer c.Close()
 			d := demo.Demo{Client: c, Connect: conn.Open, Notef: out.Notef}
 			err = d.Run(cmd.Context(), func() {
-				_ = render.Fprintf(out.Stdout, "The demo runs until you press Ctrl-C. In another terminal, try:\n\n%s\n\n", render.Lines(demoHints))
+				hints := strings.ReplaceAll(demoHints, "  lockstep ", "  "+os.Args[0]+" ") // the binary may not be in the PATH
+				_ = render.Fprintf(out.Stdout, "The demo runs until you press Ctrl-C. In another terminal, try:\n\n%s\n\n", render.Lines(hints))
 			})
 			if errors.As(err, new(cli.SignalError)) {
 				return nil // Ctrl-C is the normal way to stop the demo
