@@ -234,6 +234,7 @@ func TestNodesDown(t *testing.T) {
 	require.NoError(t, err)
 	var waiting []*harness.Process
 	for _, args := range [][]string{
+		{"lock", "/e2e/occupied", "--", "true"}, // no limit on the wait
 		{"lock", "/e2e/occupied", "--timeout", "2s", "--wait", "1h", "--", "true"},
 		{"lock", "/e2e/occupied", "--timeout", "10m", "--wait", "20s", "--", "true"},
 		{"acquire", "/e2e/occupied", "--ttl", "10m", "--timeout", "2s", "--wait", "1h"}, // a lease has no heartbeats

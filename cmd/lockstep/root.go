@@ -58,7 +58,8 @@ func printsShellCode(cmd *cobra.Command, args []string) bool {
 }
 
 // interruptible returns a context that is canceled with a cli.SignalError on the first SIGINT,
-// SIGQUIT, SIGTERM or SIGHUP. A second signal has its default effect. Ignored signals remain ignored.
+// SIGQUIT, SIGTERM or SIGHUP. A second signal has its default effect. SIGINT and SIGHUP remain ignored
+// if the parent process ignored them.
 func interruptible(parent context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)

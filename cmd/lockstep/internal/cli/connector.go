@@ -59,7 +59,8 @@ func NewConnector(root *cobra.Command, log io.Writer) *Connector {
 	flags.StringVar(&conn.Target.ConfigFile, "config", "", "client configuration `file` to use instead of the default files")
 	flags.StringVar(&conn.Target.Transport, "transport", "",
 		"transport `protocol`: auto, quic or tcp (default auto)")
-	flags.DurationVar(&conn.Timeout, "timeout", DefaultTimeout, "how long to keep retrying if the cluster is unavailable")
+	flags.DurationVar(&conn.Timeout, "timeout", DefaultTimeout,
+		"how long to keep retrying if the cluster is unavailable; see also --wait in lock, acquire and convert")
 	flags.BoolVarP(&conn.verbose, "verbose", "v", false, "log connections and retries to standard error")
 	_ = root.RegisterFlagCompletionFunc("cluster", CompleteCluster(conn))
 	_ = root.RegisterFlagCompletionFunc("transport",

@@ -35,10 +35,13 @@ Converting a lock changes its fencing token. Pass the output to eval to update t
 		ValidArgsFunction: cli.FirstOnly(cli.OneOf("IS", "IX", "S", "SIX", "X")),
 	}
 	format := render.OutputFlag(cmd)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait for other holders (default: no limit)")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait for other holders (default: --timeout if set, otherwise no limit)")
 	cmd.Flags().BoolVar(&try, "try", false, "fail immediately if other holders block the conversion")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		waits := cmd.Flags().Changed("wait")
+		if timeout, ok := timeoutAsWait(cmd.Flags()); ok {
+			wait, waits = timeout, true
+		}
 		switch _, err := client.ParseMode(args[0]); {
 		case err != nil:
 			return cli.Usagef("lockstep convert: invalid mode %s: must be IS, IX, S, SIX or X", args[0])

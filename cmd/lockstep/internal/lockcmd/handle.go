@@ -132,8 +132,7 @@ renew" before each step that needs the lock.`,
 	cmdline.GroupFlags(cmd, "Wait", "wait", "try", "priority", "latest")
 	cmdline.GroupFlags(cmd, "Output", "file", "env", "output")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f.waitSet = cmd.Flags().Changed("wait")
-		f.defaultWaitToTimeout(cmd.Flags(), conn.Timeout)
+		f.resolveWait(cmd.Flags())
 		f.yield = defaultYield
 		f.began = time.Now()
 		locks, err := lockRequests(out, cmd.CommandPath(), args)

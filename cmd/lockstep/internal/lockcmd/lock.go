@@ -21,6 +21,7 @@ import (
 	"lockstep/cmd/lockstep/internal/guard"
 	"lockstep/cmd/lockstep/internal/jobsocket"
 	"lockstep/cmd/lockstep/internal/lockedjob"
+	"lockstep/engine"
 	"lockstep/internal/clienthooks"
 	"lockstep/internal/prose"
 )
@@ -137,10 +138,7 @@ Exit Codes:
 		},
 		ValidArgsFunction: cli.CompletePaths(conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.waitSet = cmd.Flags().Changed("wait")
-			if o.schedule == "" { // a scheduled run waits until its next scheduled time
-				f.defaultWaitToTimeout(cmd.Flags(), conn.Timeout)
-			}
+			f.resolveWait(cmd.Flags())
 			f.holdSet = cmd.Flags().Changed("hold")
 			f.began = time.Now()
 			locks, err := lockRequests(out, cmd.CommandPath(), args[:cmd.ArgsLenAtDash()])
@@ -197,10 +195,19 @@ func (f *lockFlags) define(flags *pflag.FlagSet) {
 		"stop waiting if the same principal makes a newer --latest request for the same locks")
 }
 
-// defaultWaitToTimeout makes an explicit --timeout limit the wait for the lock, unless another flag
-// decides how long to wait. Users of flock(1) and consul lock expect that meaning.
-func (f *lockFlags) defaultWaitToTimeout(flags *pflag.FlagSet, timeout time.Duration) {
-	if flags.Changed("timeout") && timeout > 0 && !f.waitSet && !f.try && !f.skip {
+// timeoutAsWait returns the value of --timeout if it also limits the wait for a lock, which users of
+// flock(1) and consul lock expect. That requires an explicit --timeout and no other flag that decides
+// how long to wait. A timeout above the longest supported wait leaves the wait unlimited.
+func timeoutAsWait(flags *pflag.FlagSet) (time.Duration, bool) {
+	timeout, err := flags.GetDuration("timeout")
+	overridden := slices.ContainsFunc([]string{"wait", "try", "skip", "once-per"}, flags.Changed)
+	return timeout, err == nil && flags.Changed("timeout") && !overridden && timeout > 0 && timeout <= engine.MaxWait
+}
+
+// resolveWait sets waitSet, and defaults --wait to --timeout.
+func (f *lockFlags) resolveWait(flags *pflag.FlagSet) {
+	f.waitSet = flags.Changed("wait")
+	if timeout, ok := timeoutAsWait(flags); ok {
 		f.wait, f.waitSet = timeout, true
 	}
 }
