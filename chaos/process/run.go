@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/api/capacity"
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/process/agent"
 	"lockstep/internal/localcluster"
@@ -143,8 +145,19 @@ func (w *Cluster) lookAtEnd(r *nemesis.Outcome) {
 	if !running {
 		s := leader.asked.status
 		// Values are expected to outlive their clients.
-		r.Left = history.Left{Sessions: s.GetSessions(), Locks: s.GetLocks() - s.GetValues(), Waiters: s.GetWaiters()}
+		r.Left = history.Left{Sessions: s.GetSessions(), Locks: lockRecords(s) - s.GetValues(), Waiters: s.GetWaiters()}
 	}
+}
+
+// lockRecords returns the number of lock records. Unlike Status.locks, it includes the records of
+// ancestors, which can also leak. The capacity report may be slightly out of date.
+func lockRecords(s *lockstepv1.Status) uint64 {
+	for _, c := range s.GetCapacity() {
+		if c.GetName() == capacity.Locks.Name {
+			return max(c.GetUsed(), s.GetLocks())
+		}
+	}
+	return s.GetLocks()
 }
 
 // reportProgress prints a status line periodically.
