@@ -38,6 +38,6 @@ func Slow(t testing.TB, why string) {
 func SQLite(t testing.TB) {
 	t.Helper()
 	if !slices.Contains(sql.Drivers(), "sqlite") {
-		t.Skip("needs -tags sqlite")
+		t.Skip("needs -tags sqlite (make ci)")
 	}
 }

@@ -7,7 +7,7 @@ E2E = LOCKSTEP_E2E_BIN='$(abspath $(BIN))' $(GO_TEST) -count=1 -timeout 30m
 
 # SQLite takes a minute to compile, so `make test` skips the tests that need it.
 TEST_TAGS := sqlite
-unit-short smoke selected: TEST_TAGS :=
+unit-short smoke: TEST_TAGS :=
 
 # REPORT formats the output of GO_TEST and lists the skipped tests. It fails if no test ran, and with
 # STRICT=1 also if a test lacked a dependency. gotestsum is built first, because `go test` fails if

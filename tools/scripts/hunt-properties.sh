@@ -9,7 +9,7 @@ log=$(mktemp)
 trap 'rm "$log"' EXIT
 
 status=0
-RAPID_SEED=$seed "$GO" test -vet=off -count=1 -run '^TestProp' "$@" | tee "$log" || status=$?
+RAPID_SEED=$seed "$GO" test -vet=off -tags sqlite -count=1 -run '^TestProp' "$@" | tee "$log" || status=$?
 if grep -qE '\[(build failed|setup failed|no tests to run)\]' "$log"; then
   exit 1
 fi
