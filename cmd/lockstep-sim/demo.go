@@ -17,10 +17,10 @@ import (
 //go:embed demo.plan
 var demoPlan string
 
-const demoIntroduction = `Planting a bug in the Go client: it keeps using a lock until the server reports the loss, instead
-of tracking its own deadline. See sim/mutants/catalog/valid-until-told.patch.
-
-Running three nodes and three clients through a partition, crashes and pauses.
+const demoBugDescription = `
+Now the same run with a bug in the Go client: it keeps using a lock until the server reports the
+loss, instead of tracking its own deadline (sim/mutants/catalog/valid-until-told.patch). The
+protocol-rules oracle is disabled, because it would report the bug before it does any damage.
 `
 
 func (a *app) demoCommand() *cobra.Command {
@@ -40,8 +40,7 @@ The demo needs the guest that includes mutants. "make sim-demo" builds it and ru
 	// durations, until the overlap is too brief to see in the timeline.
 	cfg.ShrinkRuns = 36
 	cfg.Recipe = swarm.Recipe{
-		Mutants: []string{"valid-until-told"},
-		// A protocol rule would report the bug before it has any effect.
+		Mutants:  []string{"valid-until-told"},
 		Disabled: []string{history.OracleProtocolRules},
 	}
 	failureFlags(cmd, &cfg)
@@ -57,7 +56,16 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 	if err != nil {
 		return err
 	}
-	fmt.Fprint(a.stdout, demoIntroduction)
+	fmt.Fprintln(a.stdout, "Running three nodes and three clients through a partition, crashes and pauses.")
+	control, err := simulate(ctx, p, checker.Options{Timeout: cfg.Timeout})
+	if err != nil {
+		return err
+	}
+	fmt.Fprint(a.stdout, swarm.Describe(swarm.RunOf(p.Seed, control), "" /* replay */))
+	if control.Verdict != checker.OK {
+		return errorOf(control.Verdict)
+	}
+	fmt.Fprint(a.stdout, demoBugDescription)
 	result, err := simulate(ctx, p, cfg.Options())
 	if err != nil {
 		return err
@@ -78,12 +86,13 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 	return nil
 }
 
-// requireTwoHolders discards failures without overlapping grants. Otherwise the shrinker would remove
-// the second client, because one client that uses an expired grant already violates exclusion.
+// requireTwoHolders discards failures that lack overlapping grants or a write that the fence
+// rejected. Otherwise the shrinker would remove both, because one client that considers an expired
+// grant valid already violates exclusion.
 func requireTwoHolders(simulate swarm.Simulate) swarm.Simulate {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		result, err := simulate(ctx, p, opts)
-		if err == nil && result.Counts.Overlaps == 0 {
+		if err == nil && (result.Counts.Overlaps == 0 || result.Counts.Stale == 0) {
 			result.Verdict, result.Findings = checker.OK, nil
 		}
 		return result, err

@@ -42,7 +42,9 @@ const Program = "simulator"
 type Result struct {
 	Plan    plan.Plan
 	Mutants []string
-	Verdict Verdict
+	// Disabled lists the oracles that were skipped.
+	Disabled []string
+	Verdict  Verdict
 	// Findings holds the oracle findings, most informative first, or the crash output. Inconclusive
 	// searches are only included if there are no other findings.
 	Findings []Finding
@@ -65,7 +67,7 @@ type Result struct {
 // available. The oracles are skipped if the run itself is broken.
 func Check(log *history.Log, p plan.Plan, known runner.RunResult, opts Options) *Result {
 	began := time.Now() //nolint:forbidigo // measures wall-clock time
-	j := &Result{Plan: p, Mutants: opts.Mutants, History: log, Result: known, Oracles: map[string]oracle.Assessment{}}
+	j := &Result{Plan: p, Mutants: opts.Mutants, Disabled: opts.Disabled, History: log, Result: known, Oracles: map[string]oracle.Assessment{}}
 	j.Counts = countEvents(log.Lines)
 	j.Counts.Overlaps = oracle.Overlaps(log)
 	j.Counts.FaultTime, j.Counts.CheckedTime = oracle.FaultTime(log)

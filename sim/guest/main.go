@@ -1,7 +1,7 @@
 //go:build wasip1
 
 // Command guest is the WebAssembly entry point for the simulation. It must be built with the probes
-// tag. Package sim/host runs it and supplies its clock and randomness.
+// tag. Package sim/wasm runs it and supplies its clock and randomness.
 package main
 
 import (

@@ -72,14 +72,17 @@ func RunAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	if s.timelineRun == nil {
 		return s.report, nil
 	}
+	if err := WriteTimeline(cfg.Timeline, deps, s.timelineRun); err != nil {
+		return s.report, err
+	}
 	s.report.Timeline = cfg.Timeline
-	return s.report, WriteTimeline(cfg.Timeline, deps, s.timelineRun)
+	return s.report, nil
 }
 
 // WriteTimeline renders a run with deps.Page and saves it in file.
-func WriteTimeline(file string, deps Deps, j *checker.Result) error {
+func WriteTimeline(file string, deps Deps, result *checker.Result) error {
 	var page bytes.Buffer
-	if err := deps.Page(&page, j); err != nil {
+	if err := deps.Page(&page, result); err != nil {
 		return err
 	}
 	return os.WriteFile(file, page.Bytes(), 0o644)

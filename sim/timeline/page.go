@@ -139,6 +139,9 @@ func replay(j *checker.Result, r *run) string {
 	if r.Header().Target == history.TargetProcess {
 		command = "bin/lockstep-sim chaos --plan " + PlanFile
 	}
+	if len(j.Disabled) > 0 {
+		command += " --disable-oracles " + strings.Join(j.Disabled, ",")
+	}
 	if len(j.Mutants) > 0 {
 		command += " --with-mutant " + strings.Join(j.Mutants, ",")
 	}

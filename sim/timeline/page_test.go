@@ -75,7 +75,7 @@ func partition(t testing.TB) *checker.Result {
 	p, err := plan.Parse("plan 2\nseed 7\nset ttl=4s\nclock c1 rate=+0.4%\nworker c1/w1\n" +
 		"step c1/w1 acquire path=/orders/1\nfault 1 at=2s for=6s client-cut-off client=c1\n")
 	require.NoError(t, err)
-	j.Plan, j.Mutants = p, []string{"valid-until-told"}
+	j.Plan, j.Mutants, j.Disabled = p, []string{"valid-until-told"}, []string{history.OracleProtocolRules}
 	return j
 }
 
@@ -86,7 +86,7 @@ func TestPageShowsFindings(t *testing.T) {
 	for _, says := range []string{
 		"safety found by exclusion", oracle.Validity.Claim,
 		"valid-until-told: The client considers a grant valid until the server reports that it was lost.",
-		"bin/lockstep-sim run --plan shrunk.plan --with-mutant valid-until-told",
+		"bin/lockstep-sim run --plan shrunk.plan --disable-oracles protocol-rules --with-mutant valid-until-told",
 	} {
 		require.Contains(t, head, says)
 	}
