@@ -58,5 +58,5 @@ func expiredCertificate(t *testing.T, c *harness.Cluster) {
 func endpointIsAnHTTPPort(t *testing.T, c *harness.Cluster) {
 	code, out := c.Run(t, "locks", "--endpoints", c.Nodes[0].Admin, "--timeout", "2s")
 	assert.Equal(t, 69, code, out)
-	assert.Contains(t, out, "lockstep: "+c.Nodes[0].Admin+": the server does not speak TLS")
+	assert.Contains(t, out, "lockstep: "+c.Nodes[0].Admin+": the server does not use TLS")
 }

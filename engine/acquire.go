@@ -255,7 +255,7 @@ func (e *Engine) queueAgain(s *session, w *waiter) {
 		l := e.lockAt(p.path)
 		l.enter(e.generation, w, p.mode)
 		if w.wanted(p.path) != nil {
-			e.noteUseAdded(l)
+			e.countLockIfNewlyUsed(l)
 		}
 	}
 	cow.Insert(&e.waiting, e.generation, w.id, w)

@@ -90,7 +90,7 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 	l.kept = l.kept + want.Permits
 	l.of = want.Of
 	l.holders.add(e.generation, g)
-	e.noteUseAdded(l)
+	e.countLockIfNewlyUsed(l)
 	e.indexGrant(s, l, &g)
 	e.deferNestedChecks(s, w.owner)
 }
@@ -175,7 +175,7 @@ func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revo
 	s := e.holderOf(&g)
 	e.dropConversion(s, &g, EndGrantGone)
 	l.holders.remove(e.generation, token)
-	e.noteUseRemoved(l)
+	e.uncountLockIfUnused(l)
 	if g.terms().revocation == 0 {
 		l.kept -= g.terms().permits
 	}
@@ -253,7 +253,7 @@ func (e *Engine) close(l *lock, g *grant, maker *user) {
 	}
 	cow.Insert(&l.line.lockDelays, e.generation, c.since, c)
 	l.line.delaySum += c.fingerprint()
-	e.noteUseAdded(l)
+	e.countLockIfNewlyUsed(l)
 	e.addLeftover(Leftover{l.path, LeftoverDelay, c.Token}, maker)
 	e.indexLockDelay(l, &c)
 }
@@ -270,7 +270,7 @@ func (e *Engine) reopen(path string, since Position) {
 	c, _ := cow.Get(&l.line.lockDelays, since)
 	cow.Delete(&l.line.lockDelays, e.generation, since)
 	l.line.delaySum -= c.fingerprint()
-	e.noteUseRemoved(l)
+	e.uncountLockIfUnused(l)
 	if queue.Len(&l.line.waiters) > 0 {
 		testprobe.Reached(testprobe.EngineReopenedForWaiters)
 	}

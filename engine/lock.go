@@ -204,15 +204,19 @@ func (e *Engine) collect(l *lock) {
 // used reports whether the lock itself is in use, ignoring intents from descendants.
 func (l *lock) used() bool { return l.requests() > 0 || l.value != nil }
 
-// noteUseAdded updates usedLocks after one holder, waiter, lock delay or value was added to l.
-func (st *state) noteUseAdded(l *lock) {
-	if requests := l.requests(); requests == 0 || requests == 1 && l.value == nil {
+// countLockIfNewlyUsed updates usedLocks after one holder, waiter, lock delay or value was added to l.
+func (st *state) countLockIfNewlyUsed(l *lock) {
+	uses := l.requests()
+	if l.value != nil {
+		uses++
+	}
+	if uses == 1 {
 		st.usedLocks++
 	}
 }
 
-// noteUseRemoved updates usedLocks after one holder, waiter, lock delay or value was removed from l.
-func (st *state) noteUseRemoved(l *lock) {
+// uncountLockIfUnused updates usedLocks after one holder, waiter, lock delay or value was removed from l.
+func (st *state) uncountLockIfUnused(l *lock) {
 	if !l.used() {
 		st.usedLocks--
 	}

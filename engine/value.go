@@ -80,11 +80,11 @@ func (e *Engine) putValue(l *lock, v *Value, writer *user) {
 		u.ValueBytes -= int(l.valueBytes())
 		e.charge(u, -shareOf(l.path), 0)
 		l.value = nil
-		e.noteUseRemoved(l)
+		e.uncountLockIfUnused(l)
 	}
 	if v != nil {
 		l.value = v
-		e.noteUseAdded(l)
+		e.countLockIfNewlyUsed(l)
 		e.addLeftover(Leftover{Path: l.path, Kind: LeftoverValue}, writer)
 		e.countValue(l)
 	}

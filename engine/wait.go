@@ -37,7 +37,7 @@ func (e *Engine) dequeue(w *waiter) *session {
 		if w.wanted(p.path) != nil {
 			l.line.wanted--
 			l.unbind()
-			e.noteUseRemoved(l)
+			e.uncountLockIfUnused(l)
 		}
 		l.line.ranks.leave(w, p.path, p.mode)
 	}

@@ -17,7 +17,7 @@ var (
 	// ErrUnreachable is returned by Dial if there is no response from the address.
 	ErrUnreachable = errors.New("transport: unreachable")
 	// ErrNotTLS accompanies ErrUnreachable if the address responded in another protocol, such as plain HTTP.
-	ErrNotTLS = errors.New("the server does not speak TLS, so this may be an admin or web UI port; use the node's client port (default 7411)")
+	ErrNotTLS = errors.New("the server does not use TLS, so this may be an admin or web UI port; use the node's client port (default 7411)")
 	// ErrRejected is returned by Dial if either side rejected the handshake, for example because of an
 	// untrusted certificate or a protocol mismatch. Retrying is unlikely to help.
 	ErrRejected = errors.New("transport: rejected")

@@ -95,7 +95,8 @@ const (
 	LockState_LOCK_STATE_FREE        LockState = 1
 	// The lock has holders. It may also have waiters.
 	LockState_LOCK_STATE_HELD LockState = 2
-	// The lock has no holders and no lock delay, but its waiters are blocked, for example by the holder of a parent lock.
+	// The lock has no holders and no lock delay, but its waiters are blocked, for example by the
+	// holder of a parent lock.
 	LockState_LOCK_STATE_QUEUED LockState = 3
 	// The lock has no holders but is unavailable because of a lock delay.
 	LockState_LOCK_STATE_CLOSED LockState = 4

@@ -71,7 +71,7 @@ interface Counts {
 
 /** useCounts returns the totals for all clusters, or undefined if any cluster is missing. */
 function useCounts(): Counts | undefined {
-  // Status.locks includes internal records for parent paths, so use the same search as the Locks view.
+  // Use the same search as the Locks view, so that the two totals agree.
   const load = async (api: Api) => (await api.read("LockService/ListLocks", { prefix: "/", limit: 1, search: {} })).lockList;
   const polls = useClusterPolls(load, 5 * second);
   const statuses = polls.map(({ target }) => {
