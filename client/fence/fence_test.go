@@ -39,8 +39,12 @@ func reopen(tb testing.TB, file string, fences fence.SQL) *sql.DB {
 func stores() map[string]func(testing.TB) fence.Store {
 	return map[string]func(testing.TB) fence.Store{
 		"memory": func(testing.TB) fence.Store { return new(fence.Memory) },
-		"sql":    func(tb testing.TB) fence.Store { return fence.SQL{}.Store(openSQLite(tb, fence.SQL{})) },
+		"sql": func(tb testing.TB) fence.Store {
+			tb.Helper()
+			return fence.SQL{}.Store(openSQLite(tb, fence.SQL{}))
+		},
 		"sql with $1": func(tb testing.TB) fence.Store {
+			tb.Helper()
 			fences := fence.SQL{Table: "other_name", Dollar: true}
 			return fences.Store(openSQLite(tb, fences))
 		},

@@ -90,7 +90,7 @@ func TestDial(t *testing.T) {
 		{name: "a mute proxy", tcp: &line{lost: 2, connects: true}, want: transport.QUIC, after: connectedStart + quick + retry, dials: 3},
 		{name: "a firewall inspects TLS", tcp: &line{err: foreign}, want: transport.QUIC, after: quick, dials: 3},
 		{name: "a foreign cluster", tcp: &line{err: foreign}, quic: blocked(), err: certs.ErrUnknownCA, after: rejectionTimeout, dials: 2},
-		{name: "an HTTP port", tcp: &line{err: transport.ErrNotTLS}, quic: blocked(), err: transport.ErrNotTLS, after: rejectionTimeout, dials: 2},
+		{name: "plain HTTP", tcp: &line{err: transport.ErrNotTLS}, quic: blocked(), err: transport.ErrNotTLS, after: rejectionTimeout, dials: 2},
 		{name: "the node rejects", tcp: &line{err: declined}, err: transport.ErrRejected, dials: 1},
 		{name: "the node is busy", tcp: &line{err: authn.ErrOverloaded}, err: transport.ErrBusy, dials: 1},
 		{name: "no response", tcp: blocked(), quic: blocked(), err: transport.ErrUnreachable, after: headStart + never, dials: 2},
