@@ -3,22 +3,27 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"log"
 
 	"lockstep/client"
 )
 
 func main() {
-	c, err := client.Open(context.Background())
+	ctx := context.Background()
+	c, err := client.Open(ctx)
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer c.Close()
-	err = c.Do(context.Background(), "/orders/42", func(ctx context.Context, g *client.Grant) error {
-		log.Print("holding with token ", g.Token())
-		return ctx.Err() // ctx is canceled if the lock is lost
-	})
-	if err != nil {
+	if err := printToken(ctx, c); err != nil {
 		log.Fatal(err)
 	}
+}
+
+func printToken(ctx context.Context, c *client.Client) error {
+	return c.Do(ctx, "/orders/42", func(ctx context.Context, g *client.Grant) error {
+		fmt.Println("holding with token", g.Token())
+		return ctx.Err() // ctx is canceled if the lock is lost
+	})
 }
