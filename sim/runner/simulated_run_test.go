@@ -29,8 +29,10 @@ step c2/w1 read path=/b
 worker c3/w1 rounds=20
 step c3/w1 think=100ms acquire path=/a mode=shared keep=300ms
 step c3/w1 write path=/b
-fault 1 at=2s for=3s crash-leader
-fault 2 at=8s for=5s client-cut-off client=c1
+step c4/w1 acquire path=/c keep=15s act=200ms
+step c1/w2 think=1s acquire path=/c keep=1s act=200ms
+fault 1 at=8s for=3s crash-leader
+fault 2 at=2s for=5s client-cut-off client=c4
 `
 
 // TestSimulatedRunIsLinearizable runs a cluster under faults and checks its history with Porcupine and
@@ -45,6 +47,7 @@ func TestSimulatedRunIsLinearizable(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, checker.OK, result.Verdict, "%v", result.Findings)
 	assert.Equal(t, len(p.Faults), result.Counts.Faults)
+	assert.Positive(t, result.Counts.Expiries)
 	assert.Greater(t, result.Counts.Leaderships, 1)
 	assert.Positive(t, result.Oracles[history.OracleLinearizability].Checks)
 }
