@@ -155,6 +155,8 @@ const (
 	ReasonNamespaceInUse Reason = "the namespace is in use"
 	// ReasonMembership means that the cluster rejected a membership change.
 	ReasonMembership Reason = "the membership change was rejected"
+	// ReasonClusterExists means that a cluster cannot be created because a node already has its data.
+	ReasonClusterExists Reason = "the cluster already exists"
 	// ReasonMoved means that the path belongs to another cluster, given by Error.OwningCluster. See Client.For.
 	ReasonMoved Reason = "the path has moved"
 	// ReasonCrossShard means that the request spans clusters or slots, or would wait indefinitely while

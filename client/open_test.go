@@ -75,6 +75,7 @@ func nodeAndCA(t *testing.T) (dataDir string, ca *certs.CA) {
 		assert.NoError(t, <-done)
 		assert.NoError(t, network.Close())
 	})
+	require.Eventually(t, func() bool { return n.InitCluster(ctx) == nil }, time.Minute, 10*time.Millisecond)
 	// Wait for a leader, because bootstrapping can take almost as long as the request timeout.
 	require.Eventually(t, func() bool { _, leading := n.RaftStatus(); return leading }, time.Minute, 10*time.Millisecond)
 

@@ -13,12 +13,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -170,79 +168,6 @@ func TestNodesWriteBackups(t *testing.T) {
 	metrics, err := io.ReadAll(response.Body)
 	require.NoError(t, err)
 	assert.Regexp(t, `\nlockstep_last_backup_timestamp_seconds [1-9]`, string(metrics))
-}
-
-// All nodes restart on empty volumes, and only n2 has evidence of the previous cluster.
-func TestEmptyNodesWaitIfClusterExistedBefore(t *testing.T) {
-	t.Parallel()
-	testenv.Slow(t, "restarts nodes many times")
-	for _, trace := range []string{"backup", "audit"} {
-		t.Run(trace, func(t *testing.T) {
-			c := harness.StartCluster(t, harness.Options{Serve: []string{"--form-first-token", "0"}})
-			witness, dir := c.Nodes[1], t.TempDir()
-			config, file := filepath.Join(c.Data, witness.Name, "node.yaml"), filepath.Join(dir, "x.backup")
-			configure := func(before, lines string) {
-				text, err := os.ReadFile(config)
-				require.NoError(t, err)
-				require.NoError(t, os.WriteFile(config, []byte(strings.Replace(string(text), before, lines+before, 1)), 0o600))
-			}
-			run := func(args ...string) string {
-				code, out := c.Run(t, args...)
-				require.Zero(t, code, out)
-				return out
-			}
-			token := func() uint64 {
-				n, err := strconv.ParseUint(run("lock", "/job", "--", "sh", "-c", "printf $LOCKSTEP_TOKEN"), 10, 64)
-				require.NoError(t, err)
-				return n
-			}
-			loseAll := func() (advice string) {
-				time.Sleep(time.Second) // timestamps have one-second resolution
-				for _, n := range c.Nodes {
-					n.Kill(t)
-					c.Wipe(t, n)
-				}
-				for _, n := range c.Nodes {
-					n.Start(t)
-				}
-				harness.Eventually(t, "the nodes to say why they wait", func() bool {
-					_, advice = c.Run(t, "status")
-					return strings.Contains(advice, "has existed before")
-				})
-				code, out := c.Run(t, "status", "--wait", "3s")
-				require.NotZero(t, code, out)
-				witness.Kill(t)
-				return advice
-			}
-			restart := func() {
-				witness.Start(t)
-				harness.Eventually(t, "all nodes to serve", func() bool { // the harness's own client rejects a new cluster
-					code, out := c.Run(t, "status", "--wait", "10s")
-					return code == 0 && strings.Count(out, "follower") == 2
-				})
-			}
-			witness.Kill(t)
-			configure("form:", trace+": {directory: "+dir+"}\n")
-			restart()
-			first := token()
-			run("backup", "save", file)
-
-			_, since, _ := strings.Cut(loseAll(), "--form-ignore-before ")
-			configure("  after:", "  ignore-before: "+since[:strings.Index(since, "`")]+"\n")
-			restart()
-			second := token()
-			assert.Greater(t, second, first, "a new cluster")
-			time.Sleep(2 * time.Second)
-			run("set", "/config", "precious")
-			run("backup", "save", file, "--replace")
-
-			assert.Contains(t, loseAll(), "lockstepd backup restore", "the option does not cover the next loss")
-			assert.Contains(t, c.Restore(t, witness.Name, file), "are not protected")
-			restart()
-			assert.Greater(t, token(), second, "a restored cluster")
-			assert.Equal(t, "precious", run("get", "/config"))
-		})
-	}
 }
 
 func TestRestoreBringsBackRevokedPasswords(t *testing.T) {

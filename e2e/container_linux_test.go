@@ -44,6 +44,8 @@ func TestContainerInitProcess(t *testing.T) {
 	health := func() error {
 		return exec.CommandContext(t.Context(), program, "health", "--ready", "--admin-listen", plan.Members[0].Admin).Run()
 	}
+	creation := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstep"), Args: []string{"init", "--data", layout.Root}})
+	require.Zero(t, creation.Wait(t), creation.Output())
 	harness.Eventually(t, "the node to serve", func() bool { return health() == nil })
 
 	// The shell exits immediately, leaving a short-lived orphan.
@@ -108,7 +110,7 @@ func TestNodesThatMove(t *testing.T) {
 		return run("lockstepd", "serve", "--node", name, "--data", filepath.Join(own, "data"), "--members", strings.Join(list, ","),
 			"--listen", at[name]+":"+port[name], "--advertise", name+".locks:"+port[name], "--admin-listen", "",
 			"--tls-ca", filepath.Join(own, "ca.pem"), "--tls-certificate", filepath.Join(own, "node.pem"),
-			"--tls-key", filepath.Join(own, "node-key.pem"))
+			"--tls-key", filepath.Join(own, "node-key.pem"), "--operators", "operator")
 	}
 	lock := func() {
 		t.Helper()
@@ -119,6 +121,7 @@ func TestNodesThatMove(t *testing.T) {
 		must("lockstepd", "certs", "node", name, "--ca-dir", pki, "--dir", filepath.Join(dir, name))
 		nodes[name] = serve(name)
 	}
+	must("lockstep", "--config", filepath.Join(client, "client.yaml"), "init")
 	lock()
 	for i, name := range names {
 		nodes[name].Kill(t)

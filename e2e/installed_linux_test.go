@@ -128,7 +128,7 @@ func saveInstallSteps(t *testing.T, dir string) {
 	for file, code := range map[string]string{
 		"install-1.sh":   block(t, page, "## 2. Create the certificates", "sh"),
 		"install-1.yaml": block(t, page, "## 3. Configure the nodes", "yaml"),
-		"install-2.sh":   block(t, page, "## 5. Verify the cluster", "sh"),
+		"install-2.sh":   block(t, page, "## 5. Create the cluster", "sh"),
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(code+"\n"), 0o600))
 	}
@@ -175,7 +175,7 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 	}
 	m.run(t, "cp /etc/lockstep/node.yaml plain.yaml")
 	client := "export LOCKSTEP_CONFIG=$PWD/operator/client.yaml; "
-	m.run(t, client+"lockstep status --wait 1m")
+	m.run(t, block(t, page, "## 5. Create the cluster", "sh"))
 
 	t.Run("backups, token and audit directory", func(t *testing.T) {
 		m.run(t, block(t, page, "## Schedule backups", "sh"))

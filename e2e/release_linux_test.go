@@ -111,6 +111,7 @@ func installReleasedServices(t *testing.T, folder string) {
 		m.run(t, printConfig+" | sed '/^  n[23]:/d' > n1/node.yaml")
 		out := m.run(t, block(t, page, heading, "sh"))
 		assert.Contains(t, out, "The configuration is valid for the user lockstep.")
+		m.run(t, "lockstep init --config operator/client.yaml --endpoints 10.0.0.1:7411")
 	}
 	pid := func() string {
 		return strings.TrimSpace(m.run(t, "systemctl show --value --property MainPID lockstepd"))

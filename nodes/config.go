@@ -31,17 +31,11 @@ type Config struct {
 	// Listen is the address that the node listens on.
 	Listen string
 	// Members maps the voters of a new cluster to their addresses. It includes this node and must
-	// be the same on all of them. It is used only while the node's log is empty. A node without
-	// Members waits until a cluster adds it.
+	// be the same on all of them. It is used only while the node's log is empty. Such a node
+	// waits for InitCluster, or until a cluster adds it.
 	Members map[string]string
 	// Addresses holds fallback addresses for members that are unreachable at their stored address.
 	Addresses map[string]string
-	// FormAfter is how long the node looks for an existing cluster with the same name before
-	// bootstrapping a new one.
-	FormAfter time.Duration
-	// PriorCluster describes any evidence that the cluster existed before, with advice for the operator. If it
-	// is set, the node can join a cluster but will not bootstrap one.
-	PriorCluster string
 	// FirstToken is the first fencing token of a new cluster. It must not exceed the first token of
 	// engine.MaxEpoch. If it is 0, it is derived from the wall clock.
 	FirstToken engine.Token
@@ -82,7 +76,6 @@ func DefaultConfig() Config {
 		FirstToken:  1,
 		Shares:      fairshare.DefaultLimits(),
 		StopTimeout: 10 * time.Second,
-		FormAfter:   3 * time.Second,
 	}
 }
 

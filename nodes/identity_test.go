@@ -43,6 +43,7 @@ func TestBootstrapWithMemberOfRunningCluster(t *testing.T) {
 				}
 				for _, name := range foreign {
 					c.Restart(name)
+					c.StartInit(name)
 				}
 				settle(c, 5*time.Second)
 				holdsStill(t, g, "/held", token)
@@ -69,8 +70,7 @@ func TestWrongMemberListFormsNoSecondCluster(t *testing.T) {
 		"there alone":           {[]string{"n6"}, "which is already running"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			listens := func(cfg *nodes.Config) { cfg.FormAfter = nodes.DefaultConfig().FormAfter }
-			inCluster(t, nodestest.Config{Tune: listens}, func(t *testing.T, cluster *nodestest.Cluster) {
+			inCluster(t, nodestest.Config{}, func(t *testing.T, cluster *nodestest.Cluster) {
 				leader := cluster.Leader()
 				if leader == "n3" {
 					require.NoError(t, cluster.Node("n3").TransferLeadership(t.Context(), "n1"))
@@ -88,6 +88,7 @@ func TestWrongMemberListFormsNoSecondCluster(t *testing.T) {
 					cluster.Restart(host)
 				}
 				settle(cluster, 6*time.Second)
+				assert.Contains(t, cluster.Node(c.list[0]).InitCluster(t.Context()).GetDetail(), "already exists")
 				require.ErrorContains(t, cluster.Node(c.list[0]).Ready(), c.says)
 				assert.Empty(t, cluster.Node(c.list[0]).Status().GetClusterId())
 				holdsStill(t, g, "/held", token)
@@ -115,6 +116,7 @@ func TestCrashesDuringTheFormation(t *testing.T) {
 					for _, name := range crashed {
 						c.Restart(name)
 					}
+					c.StartInit("n2") // the operator retries, and reaches another node
 					settle(c, 10*time.Second)
 					ids := make(map[string]bool)
 					for _, name := range c.Names() {

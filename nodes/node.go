@@ -53,6 +53,8 @@ type Deps struct {
 	Observer Observer
 	// Audit, if not nil, is the node's audit log. The node does not close it.
 	Audit audit.Log
+	// CreatingCluster, if not nil, is called before the node writes the first log entry of a new cluster.
+	CreatingCluster func()
 	// Report, if not nil, writes a bug report on request. It is never called concurrently.
 	Report func(io.Writer) error
 	// Bug, if not nil, is called when a request handler panics. The node logs the panic and keeps

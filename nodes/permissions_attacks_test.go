@@ -164,6 +164,9 @@ var attacks = map[protoreflect.Name]attack{
 			ChangeMember: &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REMOVE, Node: "n1"},
 		}}
 	}, forbidden},
+	"init_cluster": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_InitCluster{InitCluster: &lockstepv1.InitCluster{}}}
+	}, forbidden},
 	"list_history": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/victim"}}}
 	}, forbidden},

@@ -109,10 +109,11 @@ func (n *Node) electable(raft *raftwire.Raft) leadership.Raft {
 func (n *Node) identify(raft *raftwire.Raft) error {
 	keeper, err := identity.Open(identity.Config{
 		Node: n.cfg.Node, Address: n.cfg.Address, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch,
-		Members: n.cfg.Members, FormAfter: n.cfg.FormAfter, PriorCluster: n.cfg.PriorCluster,
+		Members: n.cfg.Members,
 	}, identity.Deps{
 		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono,
 		Logger: n.deps.Logger, Changed: n.peers.Retry, Halt: n.deps.Halt, SplitBrain: n.splitBrain,
+		CreatingCluster: n.creatingCluster,
 	})
 	if err != nil {
 		return errors.Join(err, raft.Shutdown(context.Background()))

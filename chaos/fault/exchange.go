@@ -58,11 +58,9 @@ const (
 	ContentsNone Contents = 2
 	// ContentsOld is the copy made by CopyDisk.
 	ContentsOld Contents = 3
-	// ContentsBackups is an empty disk plus a volume containing cluster backups. It requires CanRestore.
-	ContentsBackups Contents = 4
 )
 
-var contents = []string{ContentsOwn: "own", ContentsNone: "none", ContentsOld: "old", ContentsBackups: "backups"}
+var contents = []string{ContentsOwn: "own", ContentsNone: "none", ContentsOld: "old"}
 
 // String returns the name of c.
 func (c Contents) String() string { return planfield.NameOf(c, contents) }

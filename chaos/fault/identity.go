@@ -74,9 +74,9 @@ var identityKinds = []Kind{
 		begin: wipedMajority,
 	},
 	{
-		Name: "lost-volumes", Family: disk, Needs: CanExchange | CanRestore, MinDuration: time.Second,
+		Name: "lost-volumes", Family: disk, Needs: CanExchange, MinDuration: time.Second,
 		Tests: noNewCluster,
-		Does:  "all voters restart with empty disks but find existing backups, and the cluster stops serving",
+		Does:  "all voters restart with empty disks, and the cluster stops serving",
 		Heals: "the nodes get their original disks back",
 		begin: lostVolumes,
 	},
@@ -322,15 +322,10 @@ func (in *Injection) returning(node string) func(context.Context) error {
 	}
 }
 
-// wipedMajority leaves one initial member's disk intact. If all initial members were wiped, they would
-// legitimately bootstrap a new cluster.
 func wipedMajority(in *Injection, _ values) error {
 	voters := in.some(in.sound(), 1<<10)
 	if len(voters) < max(3, len(in.voters())) {
 		return errNoVictim
-	}
-	if i := slices.IndexFunc(voters, in.ongoing.isInitialVoter); i >= 0 {
-		voters[i], voters[len(voters)-1] = voters[len(voters)-1], voters[i]
 	}
 	return in.each(voters[:len(voters)/2+1], func(node string) { in.exchange(node, ContentsNone) })
 }
@@ -340,5 +335,5 @@ func lostVolumes(in *Injection, _ values) error {
 	if len(voters) < len(in.voters()) {
 		return errNoVictim
 	}
-	return in.each(voters, func(node string) { in.exchange(node, ContentsBackups) })
+	return in.each(voters, func(node string) { in.exchange(node, ContentsNone) })
 }

@@ -229,9 +229,6 @@ func (o *Ongoing) spare() string {
 	return ""
 }
 
-// isInitialVoter reports whether a node is one of the initial voters.
-func (o *Ongoing) isInitialVoter(node string) bool { return slices.Contains(o.cluster.Voters, node) }
-
 // leave records that a node is about to be removed or demoted. After that, the cluster may be unable
 // to distinguish the node from a clone.
 func (o *Ongoing) leave(node string) {

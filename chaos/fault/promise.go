@@ -49,8 +49,7 @@ var (
 	oneClusterPerDisk = Promise{18, "single-history", "A disk belongs to one cluster forever."}
 	copiesDoNotVote   = Promise{18, "single-history", "A node with a wiped or stale disk does not vote, and neither does a second process " +
 		"on a cloned disk."}
-	noNewCluster = Promise{18, "single-history", "If all disks are lost, the nodes form a new cluster unless one of them finds a " +
-		"backup or audit log from the old cluster."}
+	noNewCluster      = Promise{18, "single-history", "Only an operator creates a cluster."}
 	changeIsCommitted = Promise{18, "protocol-rules", "A membership change is committed before the request succeeds."}
 	noTokenRepeats    = Promise{20, "fencing", "A restore never reuses a token."}
 	oneRestoreServes  = Promise{20, "single-history", "If several nodes are restored separately, at most one of them ever serves."}

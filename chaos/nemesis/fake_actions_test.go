@@ -141,15 +141,8 @@ func (f *fake) Exchange(node string, with fault.Contents) error {
 	if with != fault.ContentsOwn {
 		f.exchanged[node] = with
 	}
-	kept := 0
-	for name := range f.nodes {
-		if f.exchanged[name] == 0 && !f.rotten[name] {
-			kept++
-		}
-	}
 	senseless := with == fault.ContentsOld && (!f.copied[node] || f.unheard[node]) // the copy must be stale
-	noTrace := kept == 0 && with != fault.ContentsBackups                          // the nodes would legitimately bootstrap a new cluster
-	return f.do(f.nodes[node].Running || f.rotten[node] || senseless || noTrace, "exchange %s %v", node, with)
+	return f.do(f.nodes[node].Running || f.rotten[node] || senseless, "exchange %s %v", node, with)
 }
 
 func (f *fake) Replace(ctx context.Context, node string) error {

@@ -58,8 +58,6 @@ func (w *Cluster) Exchange(name string, with fault.Contents) error {
 		case fault.ContentsOld:
 			holds = history.HoldsOldCopy
 			err = errors.Join(err, copyDir(n.data()+copySuffix, n.data()))
-		case fault.ContentsBackups:
-			err = fault.ErrUnsupported
 		case fault.ContentsNone:
 		}
 		w.own.Record(history.Disk{Name: name, Holds: holds})

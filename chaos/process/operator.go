@@ -22,6 +22,21 @@ import (
 // operator is the name of the admin client, which is not subject to faults.
 const operator = "operator"
 
+// initCluster waits for the nodes to start, and creates the cluster.
+func (w *Cluster) initCluster(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	c, err := w.operate(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := admin.New(c).InitCluster(ctx); !errors.Is(err, client.ReasonClusterExists) { // the relay may lose the response
+		return err
+	}
+	return nil
+}
+
 // Replace asks the cluster to accept a node's new disk and waits until the node is a voter again.
 func (w *Cluster) Replace(ctx context.Context, name string) error {
 	if err := w.onNode(name, (*node).loseOwn); err != nil {

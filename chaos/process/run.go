@@ -78,6 +78,9 @@ func (w *Cluster) begin(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := w.initCluster(ctx); err != nil {
+		return fmt.Errorf("%w: %w", nemesis.ErrNoInitialLeader, err)
+	}
 	for looks := startTimeout / settlePoll; w.Leader() == ""; looks-- {
 		if looks == 0 || w.hadUnexpectedExit() {
 			return nemesis.ErrNoInitialLeader

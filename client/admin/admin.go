@@ -51,7 +51,8 @@ type clientAPI interface {
 	// Owner returns the cluster that owns a prefix. For "/" and a spread namespace, that is the home cluster.
 	Owner(ctx context.Context, prefix string) (*client.Cluster, error)
 
-	// Status, Backup and Report use dedicated connections.
+	// InitCluster, Status, Backup and Report use dedicated connections.
+	InitCluster(ctx context.Context) error
 	Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error)
 	Backup(ctx context.Context, w io.Writer) error
 	Report(ctx context.Context, endpoint string, w io.Writer) error

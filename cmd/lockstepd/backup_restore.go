@@ -197,7 +197,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file s
 		return usagef("backup restore: %s; %s", stoppedAdvice, rehearseHint)
 	}
 	result := restored{Node: s.Node, Directory: s.Data, Backup: h, Ranges: savedRanges(table)}
-	state.Later, _ = auditlog.LastEntry(s.AuditDirectory())
+	state.Later = auditlog.LastEpoch(s.AuditDirectory())
 	result.Begun, err = offline.Create(s.Data, state, recovery.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, KeepLeases: *f.keepLeases,
 		Federation: s.Federation, Rand: system.Rand(),

@@ -77,17 +77,16 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		return err
 	}
 	defer func() { err = errors.Join(err, directory.Close()) }()
-	cfg, err := configFor(s, directory)
-	if err != nil {
-		return err
-	}
+	cfg := configFor(s, directory)
 	files, err := openAudit(s, cfg.Epoch, logger)
 	if err != nil {
 		return err
 	}
 	var records audit.Log
 	var rejected func(remote string, why error)
+	var archiveAudit func()
 	if files != nil {
+		archiveAudit = files.Archive
 		defer files.Close() // runs after the node stops; missing records are replayed on restart
 		records, rejected = files, func(remote string, why error) {
 			files.Note(audit.Record{Action: audit.ConnectionRejected, Host: remote, Address: remote, Reason: why.Error()})
@@ -124,7 +123,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	var reporter *report.Reporter
 	node, err := nodes.New(cfg, nodes.Deps{
 		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, Tracing: tracing,
-		Applied: seen, Observer: measured, Audit: records,
+		Applied: seen, Observer: measured, Audit: records, CreatingCluster: archiveAudit,
 		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
 		DiskFree:     directory.Free,
 		Report:       func(w io.Writer) error { return reporter.Write(w) },
@@ -167,16 +166,14 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	return node.Run(ctx)
 }
 
-// configFor returns the node configuration for a data directory. Call it before opening the audit log.
-func configFor(s *nodeconfig.Settings, directory *disk.Directory) (cfg nodes.Config, err error) {
-	cfg = nodeConfig(s)
+// configFor returns the node configuration for a data directory.
+func configFor(s *nodeconfig.Settings, directory *disk.Directory) nodes.Config {
+	cfg := nodeConfig(s)
 	cfg.Epoch = directory.Identity().Epoch
 	if hasState(directory.Stores()) {
 		cfg.Members, cfg.Addresses = nil, s.Members // already bootstrapped, so members are only address hints
-		return cfg, nil
 	}
-	cfg.PriorCluster, err = findPriorCluster(s)
-	return cfg, err
+	return cfg
 }
 
 // hasState reports whether the node has ever joined a cluster. It returns true on a read error, which
@@ -223,7 +220,7 @@ func nodeConfig(s *nodeconfig.Settings) nodes.Config {
 	cfg.Address = s.AdvertiseAddress()
 	cfg.Members = s.Members
 	cfg.Operators = s.Operators
-	cfg.StopTimeout, cfg.FormAfter = s.Stop.Timeout, s.Form.After
+	cfg.StopTimeout = s.Stop.Timeout
 	cfg.FirstToken = engine.Token(s.Form.FirstToken)
 	cfg.WallTime = true
 	return cfg

@@ -134,6 +134,11 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 		n.Start(t)
 	}
 	c.status = c.Client(t)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	if err := admin.New(c.status).InitCluster(ctx); !errors.Is(err, client.ReasonClusterExists) { // Before may have installed data
+		require.NoError(t, err)
+	}
 	c.WaitLeader(t)
 	c.WaitServing(t, c.Nodes...)
 	return c

@@ -44,7 +44,9 @@ func TestChart(t *testing.T) {
 }
 
 func install(t *testing.T, r *release) {
-	assert.Contains(t, r.run(r.documented("Install")[0]), "Succeeded")
+	output := r.run(r.documented("Install")[0])
+	assert.Contains(t, output, "-- lockstep init", "the chart's notes")
+	assert.Contains(t, output, "Succeeded")
 	assert.Contains(t, r.run("lockstep history /helm-test"), "released")
 	w := startWorkload(r)
 
@@ -158,7 +160,7 @@ func loseAllVolumes(t *testing.T, r *release) {
 	epoch := w.holder.Home().Epoch()
 
 	r.destroy("lockstep-{0,1,2}")
-	r.await("{ lockstep status || true; } | grep 'has existed before'")
+	r.await("{ lockstep status || true; } | grep 'has an empty data directory'")
 	require.Eventually(t, func() bool { return !w.grant.Held() }, time.Minute, time.Second)
 	steps := r.documented("Restore from a backup")
 	r.run(steps[0])

@@ -141,7 +141,9 @@ func (r *release) documented(heading string) (blocks []string) {
 // install installs the chart, and starts a workload.
 func (r *release) install(flags ...string) *workload {
 	r.t.Helper()
-	r.run("helm install lockstep $chart --wait --wait-for-jobs " + strings.Join(flags, " "))
+	r.run("helm install lockstep $chart " + strings.Join(flags, " "))
+	r.run("kubectl rollout status deployment/" + r.name + "-console; lockstep init --timeout 5m")
+	r.run("kubectl rollout status statefulset/" + r.name + "; kubectl wait job --all --for condition=Complete --timeout 5m")
 	return startWorkload(r)
 }
 

@@ -161,9 +161,9 @@ func (l Layout) nodeConfig(p *Plan, m Member) []byte {
 	fmt.Fprintf(&b,
 		"# Every client is an operator. Do not use this setting in production.\noperators: [\"*\"]\n"+
 			"tls:\n  ca: ca.pem\n  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: %s\n  pprof: true\n"+
-			"backup.optional: true\nform:\n  after: 0s\n", m.Admin)
+			"backup.optional: true\n", m.Admin)
 	if l.SmallTokens {
-		b.WriteString("  first-token: 1\n")
+		b.WriteString("form:\n  first-token: 1\n")
 	}
 	return []byte(b.String())
 }

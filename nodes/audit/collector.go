@@ -25,10 +25,10 @@ type Collector struct {
 	node string
 	wall func() time.Time
 	wake chan struct{}
-	// written and applied are the last record written and the last entry applied before the restart.
-	written, applied Position
 
 	mu sync.Mutex
+	// written and applied are the last record written and the last entry applied before the restart.
+	written, applied Position
 	// epoch is the epoch of the replica's state.
 	epoch uint64
 	// pending holds the buffered items in chunks, all of which are full except the last. count is the
@@ -79,6 +79,14 @@ func NewCollector(node string, epoch uint64, last, through Position, wall func()
 	c.admission = admission{shares: map[Account]int64{}, rejected: map[Account]*ratelimit.TokenBucket{}, gaps: map[Account]*Record{}}
 	c.enter(epoch)
 	return c
+}
+
+// ResetPosition makes the collector start a new log in the given epoch.
+func (c *Collector) ResetPosition(epoch uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.written, c.applied, c.local = Position{}, Position{}, Position{}
+	c.enter(epoch)
 }
 
 // enter switches to an epoch, resuming after any records already logged for it.

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -8,83 +9,110 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// form advances cluster bootstrap as far as the introductions received so far allow. There are two phases:
+// A cluster is created in three steps:
 //
-//  1. Once all members have reported an empty disk and the same member list, the node persists the
-//     charter, an immutable list of members, addresses and disk IDs.
-//  2. Once all members have reported the same charter, the node writes the initial Raft configuration.
+//  1. On an operator's request, one node checks that all members have an empty disk and the same
+//     member list. It persists the charter, an immutable list of members, addresses and disk IDs.
+//  2. Each other member persists the charter once a peer reports it.
+//  3. Once all members have reported the charter, each writes the initial Raft configuration.
 //
-// A disk belongs to at most one charter, and a cluster only starts once every disk in the charter has stored it.
-// Two clusters therefore never share a disk, even if bootstrap is interrupted. k.mu must be held.
+// The charter names the disks, so the operator's request never applies to a disk that is wiped later.
+// A disk belongs to at most one charter, and a cluster only starts once every disk in the charter has
+// stored it. Two clusters therefore never share a disk, even if creation is interrupted.
+
+// InitCluster starts creating a cluster. probed holds the introductions that the other configured
+// members have sent since the operator's request. It returns nil once the charter is persisted.
+// Otherwise nothing has changed, and the code is CODE_NO_LEADER if a retry may succeed.
+func (k *Keeper) InitCluster(probed map[string]*lockstepv1.Introduction) *lockstepv1.Problem {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.belongs() {
+		return clusterExists(k.cfg.Cluster, k.cfg.Node)
+	}
+	if len(k.cfg.Members) == 0 {
+		return problem("%s has no member list: set the members option on every node of the new cluster", k.cfg.Node)
+	}
+	maps.Copy(k.heard, probed)
+	if node := k.peerWithData(); node != "" {
+		return clusterExists(k.cfg.Cluster, node)
+	}
+	charter, why := k.buildCharter(probed)
+	if why != nil {
+		return why
+	}
+	why = k.agree(charter)
+	k.wait(why)
+	if why.GetCode() == pending { // the other members have yet to agree
+		return nil
+	}
+	return why
+}
+
+// form continues a cluster creation that an operator has started on any member. It returns what the
+// node is waiting for, or nil once the cluster exists. k.mu must be held.
 func (k *Keeper) form() *lockstepv1.Problem {
-	mine := sortedMembers(k.cfg.Members)
-	if len(mine) == 0 {
+	if len(k.cfg.Members) == 0 {
 		return notYet("%s has an empty disk and no member list, and is waiting to be added to cluster %q (`lockstep members add %s ADDRESS`)",
 			k.cfg.Node, k.cfg.Cluster, k.cfg.Node)
 	}
-	if why := k.takenAlready(); why != nil {
+	if node := k.peerWithData(); node != "" {
+		return cmp.Or(k.checkInvitation(node, k.heard[node]),
+			notYet("%s will join cluster %q once it reconnects to %s", k.cfg.Node, k.cfg.Cluster, node))
+	}
+	if !k.isInitStarted() {
+		return awaitingInit(k.cfg.Node, k.cfg.Cluster)
+	}
+	charter, why := k.buildCharter(k.heard)
+	if why != nil {
 		return why
-	}
-	if why := k.existedBefore(mine); why != nil {
-		return why
-	}
-	charter := slices.Clone(mine)
-	var missing []string
-	for i, m := range mine {
-		charter[i].Disk = k.record.Disk
-		if m.Node == k.cfg.Node {
-			continue
-		}
-		intro := k.heard[m.Node]
-		if intro == nil {
-			missing = append(missing, m.Node)
-			continue
-		}
-		if !sameList(intro.GetMembers(), mine) {
-			return problem("%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; use the same list on all nodes",
-				k.cfg.Node, m.Node, k.cfg.Cluster, k.cfg.Node, formatMembers(k.members()), m.Node, formatMembers(intro.GetMembers()))
-		}
-		charter[i].Disk = intro.GetDisk()
-	}
-	if len(missing) > 0 {
-		return notYet("%s is waiting for %s to form the new cluster %q; all members must be running and able to reach each other",
-			k.cfg.Node, strings.Join(missing, ", "), k.cfg.Cluster)
-	}
-	if k.record.Cluster == "" && k.deps.Clock.Since(k.opened) < k.cfg.FormAfter {
-		return notYet("%s will form the new cluster %q shortly, unless it finds an existing one", k.cfg.Node, k.cfg.Cluster)
 	}
 	return k.agree(charter)
 }
 
-// takenAlready blocks bootstrap if another node has data from a cluster with the same name. That node
-// does not have to be in our member list, because its cluster may still list us as a member.
-func (k *Keeper) takenAlready() *lockstepv1.Problem {
-	for _, node := range slices.Sorted(maps.Keys(k.heard)) {
-		intro := k.heard[node]
-		if intro.GetClusterId() == "" || intro.GetForming() || intro.GetClusterId() == k.record.Cluster {
-			continue
+// isInitStarted reports whether this node or another configured member has persisted a charter.
+func (k *Keeper) isInitStarted() bool {
+	for node := range k.cfg.Members {
+		if node != k.cfg.Node && k.heard[node].GetClusterId() != "" {
+			return true
 		}
-		if rejected := k.checkInvitation(node, intro); rejected != nil {
-			return rejected
-		}
-		return notYet("%s will join cluster %q once it reconnects to %s", k.cfg.Node, k.cfg.Cluster, node)
 	}
-	return nil
+	return k.forming()
 }
 
-// existedBefore blocks bootstrap if any member has found evidence of an earlier cluster. Supervisors can
-// automatically restart nodes on empty volumes, and a new cluster would silently lose all locks and permissions.
-func (k *Keeper) existedBefore(members []member) *lockstepv1.Problem {
-	for _, m := range members {
-		traces := k.heard[m.Node].GetTraces()
-		if m.Node == k.cfg.Node {
-			traces = k.cfg.PriorCluster
-		}
-		if traces != "" {
-			return problem("not bootstrapping because cluster %q has existed before: %s has no data but found %s", k.cfg.Cluster, m.Node, traces)
+// buildCharter returns the configured members with the disk IDs from their introductions.
+func (k *Keeper) buildCharter(intros map[string]*lockstepv1.Introduction) ([]member, *lockstepv1.Problem) {
+	charter := sortedMembers(k.cfg.Members)
+	var missing []string
+	for i, m := range charter {
+		switch intro := intros[m.Node]; {
+		case m.Node == k.cfg.Node:
+			charter[i].Disk = k.record.Disk
+		case intro == nil:
+			missing = append(missing, m.Node+" at "+m.Address)
+		case !sameList(intro.GetMembers(), charter):
+			return nil, problem("%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; use the same list on all nodes",
+				k.cfg.Node, m.Node, k.cfg.Cluster, k.cfg.Node, formatMembers(k.members()), m.Node, formatMembers(intro.GetMembers()))
+		default:
+			charter[i].Disk = intro.GetDisk()
 		}
 	}
-	return nil
+	if len(missing) > 0 {
+		return nil, notYet("%s cannot reach %s to form the new cluster %q; all members must be running and able to reach each other",
+			k.cfg.Node, strings.Join(missing, " or "), k.cfg.Cluster)
+	}
+	return charter, nil
+}
+
+// peerWithData returns a node that has data from another cluster with the same name, or "". That node
+// does not have to be in our member list, because its cluster may still list us as a member.
+func (k *Keeper) peerWithData() string {
+	for _, node := range slices.Sorted(maps.Keys(k.heard)) {
+		intro := k.heard[node]
+		if id := intro.GetClusterId(); id != "" && id != k.record.Cluster && !intro.GetForming() {
+			return node
+		}
+	}
+	return ""
 }
 
 // agree persists the charter, which lists the new cluster's members and disk IDs. Once all other
@@ -104,7 +132,8 @@ func (k *Keeper) agree(charter []member) *lockstepv1.Problem {
 		default:
 			return problem("the new cluster %q cannot be formed: "+
 				"a member's disk was wiped or replaced after %s started bootstrapping; "+
-				"no locks have been granted yet, so remove the data directories on %s and restart", k.cfg.Cluster, m.Node, names(k.members()))
+				"if no member has a cluster ID in `lockstep status`, restart %s with empty data directories and run `lockstep init`",
+				k.cfg.Cluster, m.Node, names(k.members()))
 		}
 	}
 	if k.record.Cluster == "" {

@@ -36,11 +36,6 @@ type Config struct {
 	// Members maps the initial voters, including this node, to their addresses. If it is empty, the node
 	// waits to be added to a cluster. It is ignored once the disk belongs to a cluster.
 	Members map[string]string
-	// FormAfter is the delay before bootstrapping. It gives an existing cluster with the same name time
-	// to contact this node.
-	FormAfter time.Duration
-	// PriorCluster describes any evidence that the cluster existed before. If it is set, no member will bootstrap.
-	PriorCluster string
 }
 
 // Raft is the part of Raft that a Keeper uses. *raftwire.Raft implements it.
@@ -72,6 +67,8 @@ type Deps struct {
 	Logger *slog.Logger
 	// Changed is called when nodes that rejected this one may now accept it. It must not block.
 	Changed func()
+	// CreatingCluster is called before the node writes the first log entry of a new cluster.
+	CreatingCluster func()
 	// Halt stops the process immediately. It must not return.
 	Halt func(reason error)
 	// SplitBrain is notified of stale disk copies and rival clusters.
@@ -208,7 +205,7 @@ func (k *Keeper) Introduce(node string) *lockstepv1.Introduction {
 		Start: k.record.Start, Process: k.process,
 		Term:    k.deps.Raft.Term(),
 		Members: k.members(), LastTerm: k.deps.Raft.LastTerm(), LastIndex: k.deps.Raft.LastIndex(),
-		Memory: k.memories[node].message(), Alone: k.alone(), Epoch: k.epoch(), Unsettled: !k.settled(), Traces: k.cfg.PriorCluster,
+		Memory: k.memories[node].message(), Alone: k.alone(), Epoch: k.epoch(), Unsettled: !k.settled(),
 	}
 	if k.record.Move.Pending {
 		intro.MovedFrom, intro.MovedTo = k.record.Move.From, k.cfg.Address
@@ -417,6 +414,7 @@ func listed(servers []raftwire.Server) []*lockstepv1.DiskMember {
 
 // bootstrap writes the initial Raft configuration, using the members in record.Charter.
 func (k *Keeper) bootstrap() *lockstepv1.Problem {
+	k.deps.CreatingCluster()
 	if err := k.deps.Raft.Bootstrap(k.record.servers()); err != nil && !errors.Is(err, raftwire.ErrHasState) {
 		return problem("%s failed to write the initial Raft configuration: %v", k.cfg.Node, err)
 	}

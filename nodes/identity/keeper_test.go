@@ -98,7 +98,7 @@ func begin(node string, d *disk) (*process, error) {
 		Node: node, Cluster: "orders", Epoch: 1, Members: map[string]string{"n1": "n1:1", "n2": "n2:1", "n3": "n3:1"},
 	}, Deps{
 		Raft: d, Epoch: func() uint64 { return 1 }, Rand: random, Clock: p.clock, Logger: slog.New(slog.DiscardHandler),
-		Changed: func() {}, Halt: func(reason error) { p.halted = reason.Error() },
+		Changed: func() {}, CreatingCluster: func() {}, Halt: func(reason error) { p.halted = reason.Error() },
 		SplitBrain: splitbrain.New("", slog.New(slog.DiscardHandler)),
 	})
 	p.Keeper = keeper
@@ -131,6 +131,7 @@ func (p *process) receiveIntro(from string, intro *lockstepv1.Introduction, othe
 func formed(t *testing.T) (n1, n2, n3 *process) {
 	t.Helper()
 	n1, n2, n3 = start(t, "n1", nil), start(t, "n2", nil), start(t, "n3", nil)
+	require.Nil(t, n1.initWith(n2, n3))
 	for range 3 {
 		introducePair(n1, n2)
 		introducePair(n1, n3)
@@ -404,8 +405,7 @@ func agreeing(t *testing.T, changed func()) *process {
 	t.Helper()
 	n1 := start(t, "n1", nil)
 	n1.deps.Changed = changed
-	introducePair(n1, start(t, "n2", nil))
-	introducePair(n1, start(t, "n3", nil))
+	require.Nil(t, n1.initWith(start(t, "n2", nil), start(t, "n3", nil)))
 	require.Contains(t, n1.NotReadyReason(), "waiting for n2, n3 to agree")
 	return n1
 }
@@ -436,5 +436,6 @@ func TestUncommittedRemovalKeepsDiskValid(t *testing.T) {
 func TestNodesWithDifferentMembersShowBothLists(t *testing.T) {
 	n1, intro := start(t, "n1", nil), start(t, "n2", nil).Introduce("n1")
 	intro.Members = intro.GetMembers()[:2]
-	assert.Contains(t, n1.Admit("n2", intro).GetDetail(), "n1 has n1=n1:1,n2=n2:1,n3=n3:1, n2 has n1=n1:1,n2=n2:1;")
+	assert.Contains(t, n1.InitCluster(map[string]*lockstepv1.Introduction{"n2": intro}).GetDetail(),
+		"n1 has n1=n1:1,n2=n2:1,n3=n3:1, n2 has n1=n1:1,n2=n2:1;")
 }

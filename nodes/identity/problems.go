@@ -20,6 +20,17 @@ func problem(format string, args ...any) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_MEMBER, Detail: fmt.Sprintf(format, args...)}
 }
 
+// awaitingInit reports that the node has no data and has not heard from any cluster.
+func awaitingInit(node, cluster string) *lockstepv1.Problem {
+	return notYet("%s has an empty data directory and is waiting for cluster %q: if the cluster is new, run `lockstep init` once; "+
+		"otherwise mount the data volume, start the other nodes, or restore a backup", node, cluster)
+}
+
+// clusterExists rejects a request to create a cluster.
+func clusterExists(cluster, node string) *lockstepv1.Problem {
+	return problem("cluster %q already exists on %s; see `lockstep status`", cluster, node)
+}
+
 // wiped reports that the cluster has a different disk ID on record for the node.
 func wiped(node, cluster string) *lockstepv1.Problem {
 	return problem("%s has an empty disk, but cluster %q expects its previous disk, "+

@@ -63,6 +63,8 @@ type Config struct {
 	Transport transport.Name
 	// Seed seeds the nodes' random number generators.
 	Seed uint64
+	// SkipInit starts the nodes without creating the cluster.
+	SkipInit bool
 	// Halts allows nodes to halt without failing the test. Cluster.Halts returns the reasons.
 	Halts bool
 	// HostProblems, if not nil, returns simulated host problems for a node.
@@ -112,9 +114,10 @@ type member struct {
 	certificate atomic.Pointer[lockstepv1.Certificates]
 
 	// These fields belong to the current process. They are nil while the node is not running.
-	node *nodes.Node
-	stop context.CancelCauseFunc
-	done chan error
+	node    *nodes.Node
+	running context.Context
+	stop    context.CancelCauseFunc
+	done    chan error
 }
 
 // Start starts a cluster. Inside testing/synctest, the test must call Stop before the bubble ends.
@@ -147,7 +150,27 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 		c.nodes[name].list = c.Names()
 		c.Restart(name)
 	}
+	if !cfg.SkipInit {
+		c.StartInit(c.Names()[0])
+	}
 	return c
+}
+
+// StartInit asks a node to create the cluster, like `lockstep init`. It retries in the background until
+// the node accepts or rejects the request, or its process stops.
+func (c *Cluster) StartInit(name string) {
+	node, running := c.nodes[name].node, c.nodes[name].running
+	go func() {
+		for running.Err() == nil {
+			if problem := node.InitCluster(running); problem == nil || problem.GetCode() == lockstepv1.Code_CODE_MEMBERSHIP {
+				return
+			}
+			select {
+			case <-running.Done():
+			case <-c.clocks.Mono.After(poll):
+			}
+		}
+	}()
 }
 
 // Name returns the name of the cluster.
@@ -209,7 +232,7 @@ func (c *Cluster) Restart(name string) {
 	require.NoError(c.t, err)
 	ctx, stop := context.WithCancelCause(context.Background())
 	m.node = node
-	m.stop = stop
+	m.running, m.stop = ctx, stop
 	m.done = make(chan error, 1)
 	go func() { m.done <- node.Run(ctx) }()
 }
@@ -265,7 +288,6 @@ func (c *Cluster) config(name string) nodes.Config {
 	cfg.Epoch = Epoch
 	cfg.Version = "test"
 	cfg.Listen, cfg.Address = c.Address(name), c.Address(name)
-	cfg.FormAfter = 0 // Tune may change it
 	cfg.Members = make(map[string]string)
 	for _, host := range m.list {
 		cfg.Members[c.nodes[host].id] = c.Address(host)
@@ -362,7 +384,7 @@ func (c *Cluster) end(name string, cause error) {
 	if err := <-m.done; err != nil && len(c.Halts()) == 0 {
 		c.t.Errorf("node %s: %v", name, err)
 	}
-	m.node, m.stop, m.done = nil, nil, nil
+	m.node, m.running, m.stop, m.done = nil, nil, nil, nil
 }
 
 // Stop stops all running nodes and closes the connections of all clients.

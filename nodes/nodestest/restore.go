@@ -13,8 +13,8 @@ import (
 // Backup returns a copy of the leader's disk, for Restore.
 func (c *Cluster) Backup() *memstore.Store { return c.Store(c.Leader()).Clone() }
 
-// Restore crashes and wipes all nodes, then starts a new epoch from backup. If backup is nil, the
-// nodes bootstrap an empty cluster.
+// Restore crashes and wipes all nodes, then starts a new epoch from backup. If backup is nil, it
+// creates an empty cluster.
 func (c *Cluster) Restore(backup *memstore.Store) {
 	c.t.Helper()
 	members := map[string]string{}
@@ -37,6 +37,9 @@ func (c *Cluster) Restore(backup *memstore.Store) {
 	}
 	for _, name := range c.Names() {
 		c.Restart(name)
+	}
+	if backup == nil {
+		c.StartInit(c.Names()[0])
 	}
 	c.Leader()
 }

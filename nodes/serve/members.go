@@ -39,6 +39,15 @@ func changeMember(q *request) {
 	})
 }
 
+func initCluster(q *request) {
+	if problem := q.server.members.InitCluster(q.ctx); problem != nil {
+		q.fail(problem)
+		return
+	}
+	q.server.logger.Info("accepted request to create the cluster", "principal", q.Principal(), "address", q.conn.client.Address)
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{}}})
+}
+
 func listMembers(q *request) {
 	list := q.server.members.ListMembers()
 	if !q.operator() {

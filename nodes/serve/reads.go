@@ -163,6 +163,8 @@ func (q *request) awaitFresh() (problem *lockstepv1.Problem) {
 		return nil
 	case q.row.consistency == permissionsKnown:
 		return s.checkACLKnown()
+	case q.row.consistency == byAnyNode:
+		return nil
 	}
 	return q.linearizable()
 }

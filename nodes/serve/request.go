@@ -161,7 +161,7 @@ func (q *request) parseConsistency() (violation string) {
 
 // route reports whether to handle the request locally. If not, it relays the request to the leader.
 func (q *request) route(payload []byte) (here bool) {
-	if c := q.row.consistency; c == quorumProbed || c == statusCollected || c == permissionsKnown || q.stale != nil || q.isPing() {
+	if q.row.consistency.isLocal() || q.stale != nil || q.isPing() {
 		return true
 	}
 	q.leadership = q.server.tracker.Current()

@@ -77,7 +77,14 @@ const (
 	statusCollected
 	// permissionsKnown requests are served by any node that has loaded the ACL.
 	permissionsKnown
+	// byAnyNode requests are served by the node that receives them, even if it has no data.
+	byAnyNode
 )
+
+// isLocal reports whether requests are served without being relayed to the leader.
+func (c consistency) isLocal() bool {
+	return c == quorumProbed || c == statusCollected || c == permissionsKnown || c == byAnyNode
+}
 
 // cost determines how a request counts against the principal's request quota and CPU limit.
 type cost uint8

@@ -65,8 +65,9 @@ type Cluster interface {
 	Members() []*lockstepv1.DiskMember
 }
 
-// Members lists and changes the cluster membership on the leader. *nodes.Node implements it.
+// Members creates the cluster, and lists and changes its membership on the leader. *nodes.Node implements it.
 type Members interface {
+	InitCluster(ctx context.Context) *lockstepv1.Problem
 	ListMembers() *lockstepv1.MemberList
 	// ChangeMember applies a membership change. made is false if it had no effect, for example because
 	// it was a retry. For a leadership transfer with no target, it sets change.Node to the chosen node.

@@ -69,6 +69,7 @@ var table = map[protoreflect.Name]*row{
 	// Cluster status and administration.
 	"get_status":    {who: anybody, consistency: quorumProbed, cost: large, response: status},
 	"get_cluster":   {who: anybody, consistency: statusCollected, cost: large, response: getCluster},
+	"init_cluster":  {who: operatorsOnly, consistency: byAnyNode, cost: ordinary, response: initCluster},
 	"list_members":  {who: anybody, consistency: linearizable, cost: ordinary, response: listMembers},
 	"change_member": {who: operatorsOnly, consistency: byLeader, cost: ordinary, response: changeMember, check: checkChange},
 	"get_acl":       {who: anybody, consistency: asRequested, cost: large, response: getACL, check: checkGetACL},

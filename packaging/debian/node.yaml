@@ -9,7 +9,8 @@ listen: 0.0.0.0:7411
 advertise: 10.0.0.1:7411
 data: /var/lib/lockstep
 
-# Use the same list on every node of a new cluster. Omit it to join an existing cluster.
+# Use the same list on every node of a new cluster, then run `lockstep init` once.
+# Omit it to join an existing cluster.
 members:
   n1: 10.0.0.1:7411
   n2: 10.0.0.2:7411

@@ -43,9 +43,6 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 		n.own = nil
 	case fault.ContentsNone:
 		n.insert(disk.Contents{}, history.HoldsNothing)
-	case fault.ContentsBackups:
-		n.insert(disk.Contents{}, history.HoldsNothing)
-		n.traces = "its backups"
 	case fault.ContentsOld:
 		n.insert(n.copied, history.HoldsOldCopy)
 	default:
@@ -61,7 +58,6 @@ func (n *node) insert(c disk.Contents, holds history.DiskHolds) {
 	if holds == history.HoldsOldCopy || holds == history.HoldsCopy || n.stolenKey {
 		n.world.suspect(splitbrain.CopiedDisk, n.id)
 	}
-	n.traces = ""
 	n.oldCopy = holds == history.HoldsOldCopy
 	n.foreign, n.audited = holds != history.HoldsOwn, auditFile{}
 	n.world.deps.Monitors.Exchanged(n.name)
@@ -99,6 +95,7 @@ func (w *World) Intrude(s fault.Intruder) error {
 	}
 	n.id = s.Name
 	n.members = s.Members
+	n.needsInit = s.CopyOf == "" && len(s.Members) > 0
 	n.stolenKey = s.Lies
 	holds, contents := history.HoldsNothing, disk.Contents{}
 	if s.CopyOf != "" {

@@ -31,9 +31,8 @@ type node struct {
 	// id is the node ID, and members is the initial cluster membership.
 	id      string
 	members []string
-	// traces is passed to the node as Config.PriorCluster. If set, it describes evidence that the
-	// cluster already exists even though the node's disk is empty.
-	traces string
+	// needsInit is set while the operator is asking this node to create a cluster. It is guarded by world.mu.
+	needsInit bool
 	// intruder is set for nodes outside the cluster. stolenKey is set if an attacker is using the node's key.
 	intruder, stolenKey bool
 	// number is the node's index, which is used to seed its random number generators.
@@ -140,6 +139,7 @@ func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Networ
 	n.serveHTTP(g, process, logger)
 	running := n.serveRedis(ctx, g, process, logger)
 	context.AfterFunc(running, func() { n.timeStop(g) })
+	go n.initCluster(running, g, process)
 	err = process.Run(running)
 	g.Pass()
 	switch cause := context.Cause(ctx); {
@@ -152,6 +152,29 @@ func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Networ
 	}
 }
 
+// initCluster acts as an operator who runs `lockstep init` until the node accepts the request. The
+// operator never runs it on a disk that a fault has swapped in.
+func (n *node) initCluster(ctx context.Context, g *sandbox.Sandbox, process *nodes.Node) {
+	w := n.world
+	w.mu.Lock()
+	isNeeded := n.needsInit && n.own == nil
+	w.mu.Unlock()
+	for pause := pollInterval; isNeeded && w.Wait(ctx, w.Now()+pause) == nil; pause = min(2*pause, maxInitPause) {
+		g.Pass()
+		problem := process.InitCluster(ctx)
+		g.Pass()
+		isNeeded = problem != nil && len(process.Members()) == 0
+		w.mu.Lock()
+		if n.gate == g {
+			n.needsInit = isNeeded
+		}
+		w.mu.Unlock()
+	}
+}
+
+// maxInitPause is the longest time between the operator's attempts to create a cluster.
+const maxInitPause = 2 * time.Second
+
 func (n *node) build(
 	g *sandbox.Sandbox, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(string),
 ) (*nodes.Node, error) {
@@ -161,7 +184,6 @@ func (n *node) build(
 	if len(n.members) == 0 {
 		cfg.Address = w.address(n.id) // a clone advertises the original node's address
 	}
-	cfg.PriorCluster = n.traces
 	seen := &applied{node: n, gate: g}
 	return nodes.New(cfg, nodes.Deps{
 		Network: g.Network(net, w.delays.here),

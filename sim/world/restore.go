@@ -48,6 +48,7 @@ func (w *World) Restore(r fault.Restoration) error {
 	}
 	for _, n := range w.nodes {
 		n.own, n.members = nil, nil
+		n.needsInit = r.Empty && n.name == r.Node
 		if slices.Contains(r.Members, n.name) {
 			n.members = r.Members
 		}

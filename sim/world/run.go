@@ -64,6 +64,9 @@ func (w *World) begin(ctx context.Context) error {
 }
 
 func (w *World) startNodes() error {
+	w.mu.Lock()
+	w.nodes[0].needsInit = true
+	w.mu.Unlock()
 	for _, n := range w.plan.Settings.NodesOf(w.index) {
 		if n.Role != plan.Spare {
 			if err := w.Start(n.Name); err != nil {

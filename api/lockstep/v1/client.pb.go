@@ -583,7 +583,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -783,9 +783,6 @@ type Introduction struct {
 	// True if the sender has no leader or cannot confirm that its configuration is committed. The
 	// cluster may have permanently lost quorum, so nodes with empty disks wait before joining.
 	Unsettled bool `protobuf:"varint,13,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
-	// Evidence that the cluster already existed, if a node with an empty disk found any. A node that
-	// reports evidence is never used to bootstrap a new cluster.
-	Traces string `protobuf:"bytes,14,opt,name=traces,proto3" json:"traces,omitempty"`
 	// Set while the node is asking the leader to change its address from moved_from to moved_to.
 	MovedFrom     string `protobuf:"bytes,15,opt,name=moved_from,json=movedFrom,proto3" json:"moved_from,omitempty"`
 	MovedTo       string `protobuf:"bytes,16,opt,name=moved_to,json=movedTo,proto3" json:"moved_to,omitempty"`
@@ -912,13 +909,6 @@ func (x *Introduction) GetUnsettled() bool {
 		return x.Unsettled
 	}
 	return false
-}
-
-func (x *Introduction) GetTraces() string {
-	if x != nil {
-		return x.Traces
-	}
-	return ""
 }
 
 func (x *Introduction) GetMovedFrom() string {
@@ -1256,6 +1246,7 @@ type ClientFrame struct {
 	//	*ClientFrame_ListMembers
 	//	*ClientFrame_ChangeMember
 	//	*ClientFrame_GetCluster
+	//	*ClientFrame_InitCluster
 	//	*ClientFrame_ListHistory
 	//	*ClientFrame_SetAcl
 	//	*ClientFrame_GetAcl
@@ -1578,6 +1569,15 @@ func (x *ClientFrame) GetGetCluster() *GetCluster {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_GetCluster); ok {
 			return x.GetCluster
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetInitCluster() *InitCluster {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_InitCluster); ok {
+			return x.InitCluster
 		}
 	}
 	return nil
@@ -1947,6 +1947,10 @@ type ClientFrame_GetCluster struct {
 	GetCluster *GetCluster `protobuf:"bytes,62,opt,name=get_cluster,json=getCluster,proto3,oneof"`
 }
 
+type ClientFrame_InitCluster struct {
+	InitCluster *InitCluster `protobuf:"bytes,63,opt,name=init_cluster,json=initCluster,proto3,oneof"`
+}
+
 type ClientFrame_ListHistory struct {
 	ListHistory *ListHistory `protobuf:"bytes,85,opt,name=list_history,json=listHistory,proto3,oneof"`
 }
@@ -2112,6 +2116,8 @@ func (*ClientFrame_ListMembers) isClientFrame_Body() {}
 func (*ClientFrame_ChangeMember) isClientFrame_Body() {}
 
 func (*ClientFrame_GetCluster) isClientFrame_Body() {}
+
+func (*ClientFrame_InitCluster) isClientFrame_Body() {}
 
 func (*ClientFrame_ListHistory) isClientFrame_Body() {}
 
@@ -9770,6 +9776,47 @@ func (x *SetACL) GetPassword() *Password {
 	return nil
 }
 
+// InitCluster creates a cluster from the members that the receiving node's configuration lists. The
+// response is Done, after which the members finish on their own. It fails with CODE_NO_LEADER while a
+// member is unreachable, and with CODE_MEMBERSHIP if one has data or a different member list.
+//
+// Never send it automatically, because a node whose volume is not mounted looks empty.
+type InitCluster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InitCluster) Reset() {
+	*x = InitCluster{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InitCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InitCluster) ProtoMessage() {}
+
+func (x *InitCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
+func (*InitCluster) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+}
+
 // ListMembers returns the cluster members as seen by the leader.
 type ListMembers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9779,7 +9826,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9791,7 +9838,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9804,7 +9851,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 // ChangeMember changes the cluster membership. The response is MemberList.
@@ -9833,7 +9880,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9845,7 +9892,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9858,7 +9905,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -9926,7 +9973,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9938,7 +9985,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9951,7 +9998,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -9981,7 +10028,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9993,7 +10040,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10006,7 +10053,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -10076,7 +10123,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10088,7 +10135,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10101,7 +10148,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -10174,7 +10221,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10186,7 +10233,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10199,7 +10246,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -10248,7 +10295,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10260,7 +10307,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10273,7 +10320,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -10322,7 +10369,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10334,7 +10381,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10347,7 +10394,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -10388,7 +10435,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10400,7 +10447,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10413,7 +10460,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -10475,7 +10522,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10487,7 +10534,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10500,7 +10547,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 type Cluster struct {
@@ -10523,7 +10570,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10535,7 +10582,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10548,7 +10595,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Cluster) GetName() string {
@@ -10618,7 +10665,7 @@ type HealthProblem struct {
 
 func (x *HealthProblem) Reset() {
 	*x = HealthProblem{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10630,7 +10677,7 @@ func (x *HealthProblem) String() string {
 func (*HealthProblem) ProtoMessage() {}
 
 func (x *HealthProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10643,7 +10690,7 @@ func (x *HealthProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthProblem.ProtoReflect.Descriptor instead.
 func (*HealthProblem) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *HealthProblem) GetCode() string {
@@ -10690,7 +10737,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10702,7 +10749,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10715,7 +10762,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 type Status struct {
@@ -10798,7 +10845,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10810,7 +10857,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10823,7 +10870,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Status) GetNode() string {
@@ -11144,7 +11191,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11156,7 +11203,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11169,7 +11216,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Capacity) GetName() string {
@@ -11215,7 +11262,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11227,7 +11274,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11240,7 +11287,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -11276,7 +11323,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11288,7 +11335,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11301,7 +11348,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Distance) GetNode() string {
@@ -11336,7 +11383,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11348,7 +11395,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11361,7 +11408,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -11416,7 +11463,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11428,7 +11475,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11441,7 +11488,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CA) GetId() string {
@@ -11491,7 +11538,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11503,7 +11550,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11516,7 +11563,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -11581,7 +11628,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11593,7 +11640,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11606,7 +11653,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *BackupRequest) GetReport() bool {
@@ -11630,7 +11677,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11642,7 +11689,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11655,7 +11702,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -11728,7 +11775,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11740,7 +11787,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11753,7 +11800,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -11784,7 +11831,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11796,7 +11843,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11809,7 +11856,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -11879,7 +11926,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11891,7 +11938,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11904,7 +11951,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -11923,7 +11970,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11935,7 +11982,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11948,7 +11995,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -11967,7 +12014,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11979,7 +12026,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11992,7 +12039,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -12011,7 +12058,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12023,7 +12070,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12036,7 +12083,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -12055,7 +12102,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12067,7 +12114,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12080,7 +12127,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -12099,7 +12146,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12111,7 +12158,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12124,7 +12171,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -12147,7 +12194,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12159,7 +12206,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12172,7 +12219,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -12229,7 +12276,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12241,7 +12288,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12254,7 +12301,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -12307,7 +12354,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12319,7 +12366,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12332,7 +12379,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -12351,7 +12398,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12363,7 +12410,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12376,7 +12423,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -12395,7 +12442,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12407,7 +12454,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12420,7 +12467,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -12439,7 +12486,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12451,7 +12498,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12464,7 +12511,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -12483,7 +12530,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12495,7 +12542,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12508,7 +12555,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -12527,7 +12574,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12539,7 +12586,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12552,7 +12599,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -12571,7 +12618,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12583,7 +12630,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12596,7 +12643,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -12615,7 +12662,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12627,7 +12674,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12640,7 +12687,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -12659,7 +12706,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12671,7 +12718,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12684,7 +12731,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -12703,7 +12750,7 @@ type GetLockResponse struct {
 
 func (x *GetLockResponse) Reset() {
 	*x = GetLockResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12715,7 +12762,7 @@ func (x *GetLockResponse) String() string {
 func (*GetLockResponse) ProtoMessage() {}
 
 func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12728,7 +12775,7 @@ func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLockResponse.ProtoReflect.Descriptor instead.
 func (*GetLockResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *GetLockResponse) GetLockInfo() *LockInfo {
@@ -12747,7 +12794,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12759,7 +12806,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12772,7 +12819,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -12791,7 +12838,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12803,7 +12850,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12816,7 +12863,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -12835,7 +12882,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12847,7 +12894,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12860,7 +12907,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -12879,7 +12926,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12891,7 +12938,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12904,7 +12951,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -12923,7 +12970,7 @@ type GetWaitGraphResponse struct {
 
 func (x *GetWaitGraphResponse) Reset() {
 	*x = GetWaitGraphResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12935,7 +12982,7 @@ func (x *GetWaitGraphResponse) String() string {
 func (*GetWaitGraphResponse) ProtoMessage() {}
 
 func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12948,7 +12995,7 @@ func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
@@ -12967,7 +13014,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12979,7 +13026,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12992,7 +13039,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -13011,7 +13058,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13023,7 +13070,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13036,7 +13083,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -13055,7 +13102,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13067,7 +13114,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13080,7 +13127,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -13099,7 +13146,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13111,7 +13158,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13124,12 +13171,56 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
 	if x != nil {
 		return x.Cluster
+	}
+	return nil
+}
+
+type InitClusterResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InitClusterResponse) Reset() {
+	*x = InitClusterResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InitClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InitClusterResponse) ProtoMessage() {}
+
+func (x *InitClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InitClusterResponse.ProtoReflect.Descriptor instead.
+func (*InitClusterResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+}
+
+func (x *InitClusterResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
 	}
 	return nil
 }
@@ -13143,7 +13234,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13155,7 +13246,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13168,7 +13259,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -13187,7 +13278,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13199,7 +13290,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13212,7 +13303,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -13231,7 +13322,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13243,7 +13334,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13256,7 +13347,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -13275,7 +13366,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13287,7 +13378,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13300,7 +13391,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -13319,7 +13410,7 @@ type GetRoutesResponse struct {
 
 func (x *GetRoutesResponse) Reset() {
 	*x = GetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13331,7 +13422,7 @@ func (x *GetRoutesResponse) String() string {
 func (*GetRoutesResponse) ProtoMessage() {}
 
 func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13344,7 +13435,7 @@ func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *GetRoutesResponse) GetRoutes() *Routes {
@@ -13363,7 +13454,7 @@ type GetRangeResponse struct {
 
 func (x *GetRangeResponse) Reset() {
 	*x = GetRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13375,7 +13466,7 @@ func (x *GetRangeResponse) String() string {
 func (*GetRangeResponse) ProtoMessage() {}
 
 func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13388,7 +13479,7 @@ func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
 func (*GetRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *GetRangeResponse) GetRangeState() *RangeState {
@@ -13407,7 +13498,7 @@ type InitRoutesResponse struct {
 
 func (x *InitRoutesResponse) Reset() {
 	*x = InitRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13419,7 +13510,7 @@ func (x *InitRoutesResponse) String() string {
 func (*InitRoutesResponse) ProtoMessage() {}
 
 func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13432,7 +13523,7 @@ func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
 func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *InitRoutesResponse) GetDone() *Done {
@@ -13451,7 +13542,7 @@ type SetClustersResponse struct {
 
 func (x *SetClustersResponse) Reset() {
 	*x = SetClustersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13463,7 +13554,7 @@ func (x *SetClustersResponse) String() string {
 func (*SetClustersResponse) ProtoMessage() {}
 
 func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13476,7 +13567,7 @@ func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
 func (*SetClustersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SetClustersResponse) GetDone() *Done {
@@ -13495,7 +13586,7 @@ type ActivateClusterResponse struct {
 
 func (x *ActivateClusterResponse) Reset() {
 	*x = ActivateClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13507,7 +13598,7 @@ func (x *ActivateClusterResponse) String() string {
 func (*ActivateClusterResponse) ProtoMessage() {}
 
 func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13520,7 +13611,7 @@ func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateClusterResponse.ProtoReflect.Descriptor instead.
 func (*ActivateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ActivateClusterResponse) GetDone() *Done {
@@ -13539,7 +13630,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13551,7 +13642,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13564,7 +13655,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -13583,7 +13674,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13595,7 +13686,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13608,7 +13699,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -13627,7 +13718,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13639,7 +13730,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13652,7 +13743,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -13671,7 +13762,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13683,7 +13774,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13696,7 +13787,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -13715,7 +13806,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13727,7 +13818,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13740,7 +13831,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -13759,7 +13850,7 @@ type AcceptRangeResponse struct {
 
 func (x *AcceptRangeResponse) Reset() {
 	*x = AcceptRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13771,7 +13862,7 @@ func (x *AcceptRangeResponse) String() string {
 func (*AcceptRangeResponse) ProtoMessage() {}
 
 func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13784,7 +13875,7 @@ func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRangeResponse.ProtoReflect.Descriptor instead.
 func (*AcceptRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *AcceptRangeResponse) GetDone() *Done {
@@ -13805,7 +13896,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13817,7 +13908,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13830,7 +13921,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -13852,7 +13943,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13864,7 +13955,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13877,7 +13968,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13906,7 +13997,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13918,7 +14009,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13931,7 +14022,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -13971,7 +14062,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13983,7 +14074,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13996,7 +14087,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -14067,7 +14158,7 @@ type RangeState struct {
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14079,7 +14170,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14092,7 +14183,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -14218,7 +14309,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14230,7 +14321,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14243,7 +14334,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -14277,7 +14368,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14289,7 +14380,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14302,7 +14393,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -14351,7 +14442,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14363,7 +14454,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14376,7 +14467,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -14410,7 +14501,7 @@ type ActivateCluster struct {
 
 func (x *ActivateCluster) Reset() {
 	*x = ActivateCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14422,7 +14513,7 @@ func (x *ActivateCluster) String() string {
 func (*ActivateCluster) ProtoMessage() {}
 
 func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14435,7 +14526,7 @@ func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateCluster.ProtoReflect.Descriptor instead.
 func (*ActivateCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ActivateCluster) GetHeader() *RequestHeader {
@@ -14477,7 +14568,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14489,7 +14580,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14502,7 +14593,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -14539,7 +14630,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14551,7 +14642,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14564,7 +14655,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -14619,7 +14710,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14631,7 +14722,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14644,7 +14735,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -14677,7 +14768,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14689,7 +14780,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14702,7 +14793,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -14746,7 +14837,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14758,7 +14849,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14771,7 +14862,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -14814,7 +14905,7 @@ type AcceptRange struct {
 
 func (x *AcceptRange) Reset() {
 	*x = AcceptRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14826,7 +14917,7 @@ func (x *AcceptRange) String() string {
 func (*AcceptRange) ProtoMessage() {}
 
 func (x *AcceptRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14839,7 +14930,7 @@ func (x *AcceptRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRange.ProtoReflect.Descriptor instead.
 func (*AcceptRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *AcceptRange) GetHeader() *RequestHeader {
@@ -14894,7 +14985,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14906,7 +14997,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14958,7 +15049,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14970,7 +15061,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15047,7 +15138,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15059,7 +15150,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15109,7 +15200,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
+	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15121,7 +15212,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
+	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15134,7 +15225,7 @@ func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Node.ProtoReflect.Descriptor instead.
 func (*Cluster_Node) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108, 0}
 }
 
 func (x *Cluster_Node) GetMember() *Member {
@@ -15185,7 +15276,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vKIND_CLIENT\x10\x01\x12\x0e\n" +
 	"\n" +
 	"KIND_RELAY\x10\x02\x12\r\n" +
-	"\tKIND_PEER\x10\x03\"\xef\x03\n" +
+	"\tKIND_PEER\x10\x03\"\xd7\x03\n" +
 	"\fIntroduction\x12\x12\n" +
 	"\x04disk\x18\x01 \x01(\tR\x04disk\x12\x1d\n" +
 	"\n" +
@@ -15202,8 +15293,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\v2\x17.lockstep.v1.DiskMemoryR\x06memory\x12(\n" +
 	"\x05alone\x18\v \x01(\x0e2\x12.lockstep.v1.AloneR\x05alone\x12\x14\n" +
 	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12\x1c\n" +
-	"\tunsettled\x18\r \x01(\bR\tunsettled\x12\x16\n" +
-	"\x06traces\x18\x0e \x01(\tR\x06traces\x12\x1d\n" +
+	"\tunsettled\x18\r \x01(\bR\tunsettled\x12\x1d\n" +
 	"\n" +
 	"moved_from\x18\x0f \x01(\tR\tmovedFrom\x12\x19\n" +
 	"\bmoved_to\x18\x10 \x01(\tR\amovedTo\"d\n" +
@@ -15235,7 +15325,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\rR\x04load\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\xf2\x19\n" +
+	"federation\"\xb1\x1a\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -15273,6 +15363,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rchange_member\x18= \x01(\v2\x19.lockstep.v1.ChangeMemberH\x00R\fchangeMember\x12:\n" +
 	"\vget_cluster\x18> \x01(\v2\x17.lockstep.v1.GetClusterH\x00R\n" +
 	"getCluster\x12=\n" +
+	"\finit_cluster\x18? \x01(\v2\x18.lockstep.v1.InitClusterH\x00R\vinitCluster\x12=\n" +
 	"\flist_history\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\vlistHistory\x12.\n" +
 	"\aset_acl\x18F \x01(\v2\x13.lockstep.v1.SetACLH\x00R\x06setAcl\x12.\n" +
 	"\aget_acl\x18G \x01(\v2\x13.lockstep.v1.GetACLH\x00R\x06getAcl\x12C\n" +
@@ -15948,6 +16039,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12#\n" +
 	"\rallow_lockout\x18\x04 \x01(\bR\fallowLockout\x121\n" +
 	"\bpassword\x18\x05 \x01(\v2\x15.lockstep.v1.PasswordR\bpassword\"\r\n" +
+	"\vInitCluster\"\r\n" +
 	"\vListMembers\"\xb1\x03\n" +
 	"\fChangeMember\x128\n" +
 	"\x06change\x18\x01 \x01(\x0e2 .lockstep.v1.ChangeMember.ChangeR\x06change\x12\x12\n" +
@@ -16197,7 +16289,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x11GetStatusResponse\x12+\n" +
 	"\x06status\x18\x11 \x01(\v2\x13.lockstep.v1.StatusR\x06status\"D\n" +
 	"\x12GetClusterResponse\x12.\n" +
-	"\acluster\x18> \x01(\v2\x14.lockstep.v1.ClusterR\acluster\"O\n" +
+	"\acluster\x18> \x01(\v2\x14.lockstep.v1.ClusterR\acluster\"<\n" +
+	"\x13InitClusterResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"O\n" +
 	"\x13ListMembersResponse\x128\n" +
 	"\vmember_list\x18< \x01(\v2\x17.lockstep.v1.MemberListR\n" +
 	"memberList\"P\n" +
@@ -16357,11 +16451,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x129\n" +
-	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xff\t\n" +
+	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xca\n" +
+	"\n" +
 	"\x0eClusterService\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
 	"\n" +
 	"GetCluster\x12\x17.lockstep.v1.GetCluster\x1a\x1f.lockstep.v1.GetClusterResponse\x12I\n" +
+	"\vInitCluster\x12\x18.lockstep.v1.InitCluster\x1a .lockstep.v1.InitClusterResponse\x12I\n" +
 	"\vListMembers\x12\x18.lockstep.v1.ListMembers\x1a .lockstep.v1.ListMembersResponse\x12L\n" +
 	"\fChangeMember\x12\x19.lockstep.v1.ChangeMember\x1a!.lockstep.v1.ChangeMemberResponse\x12:\n" +
 	"\x06GetACL\x12\x13.lockstep.v1.GetACL\x1a\x1b.lockstep.v1.GetACLResponse\x12:\n" +
@@ -16394,7 +16490,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 182)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 184)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -16502,129 +16598,131 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*Credential)(nil),              // 103: lockstep.v1.Credential
 	(*Password)(nil),                // 104: lockstep.v1.Password
 	(*SetACL)(nil),                  // 105: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 106: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 107: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 108: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 109: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 110: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 111: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 112: lockstep.v1.History
-	(*HistorySource)(nil),           // 113: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 114: lockstep.v1.HistoryGap
-	(*GetCluster)(nil),              // 115: lockstep.v1.GetCluster
-	(*Cluster)(nil),                 // 116: lockstep.v1.Cluster
-	(*HealthProblem)(nil),           // 117: lockstep.v1.HealthProblem
-	(*GetStatus)(nil),               // 118: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 119: lockstep.v1.Status
-	(*Capacity)(nil),                // 120: lockstep.v1.Capacity
-	(*SplitBrain)(nil),              // 121: lockstep.v1.SplitBrain
-	(*Distance)(nil),                // 122: lockstep.v1.Distance
-	(*Certificates)(nil),            // 123: lockstep.v1.Certificates
-	(*CA)(nil),                      // 124: lockstep.v1.CA
-	(*ScheduledBackups)(nil),        // 125: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 126: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 127: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 128: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 129: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 130: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 131: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),      // 132: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 133: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),      // 134: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 135: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 136: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 137: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 138: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 139: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 140: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 141: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 142: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 143: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 144: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 145: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 146: lockstep.v1.ListRulesResponse
-	(*GetLockResponse)(nil),         // 147: lockstep.v1.GetLockResponse
-	(*ListLocksResponse)(nil),       // 148: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 149: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 150: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 151: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),    // 152: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),         // 153: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 154: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 155: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),      // 156: lockstep.v1.GetClusterResponse
-	(*ListMembersResponse)(nil),     // 157: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 158: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 159: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 160: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),       // 161: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),        // 162: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),      // 163: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),     // 164: lockstep.v1.SetClustersResponse
-	(*ActivateClusterResponse)(nil), // 165: lockstep.v1.ActivateClusterResponse
-	(*SetRoutesResponse)(nil),       // 166: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),          // 167: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),           // 168: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),      // 169: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),   // 170: lockstep.v1.TransferRangeResponse
-	(*AcceptRangeResponse)(nil),     // 171: lockstep.v1.AcceptRangeResponse
-	(*GetRoutes)(nil),               // 172: lockstep.v1.GetRoutes
-	(*Routes)(nil),                  // 173: lockstep.v1.Routes
-	(*Draining)(nil),                // 174: lockstep.v1.Draining
-	(*GetRange)(nil),                // 175: lockstep.v1.GetRange
-	(*RangeState)(nil),              // 176: lockstep.v1.RangeState
-	(*InitRoutes)(nil),              // 177: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),             // 178: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),               // 179: lockstep.v1.SetRoutes
-	(*ActivateCluster)(nil),         // 180: lockstep.v1.ActivateCluster
-	(*Spread)(nil),                  // 181: lockstep.v1.Spread
-	(*Drain)(nil),                   // 182: lockstep.v1.Drain
-	(*Drained)(nil),                 // 183: lockstep.v1.Drained
-	(*CopyValues)(nil),              // 184: lockstep.v1.CopyValues
-	(*TransferRange)(nil),           // 185: lockstep.v1.TransferRange
-	(*AcceptRange)(nil),             // 186: lockstep.v1.AcceptRange
-	(*OpenSession_Outer)(nil),       // 187: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 188: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 189: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 190: lockstep.v1.Cluster.Node
-	(*Member)(nil),                  // 191: lockstep.v1.Member
-	(*Problem)(nil),                 // 192: lockstep.v1.Problem
-	(*TakePermits)(nil),             // 193: lockstep.v1.TakePermits
-	(*ResetLimiter)(nil),            // 194: lockstep.v1.ResetLimiter
-	(*GetRun)(nil),                  // 195: lockstep.v1.GetRun
-	(*StartRun)(nil),                // 196: lockstep.v1.StartRun
-	(*FinishRun)(nil),               // 197: lockstep.v1.FinishRun
-	(*ListRuns)(nil),                // 198: lockstep.v1.ListRuns
-	(*DeleteRun)(nil),               // 199: lockstep.v1.DeleteRun
-	(*Rejection)(nil),               // 200: lockstep.v1.Rejection
-	(*RateDecision)(nil),            // 201: lockstep.v1.RateDecision
-	(*GetRunResponse)(nil),          // 202: lockstep.v1.GetRunResponse
-	(*StartRunResponse)(nil),        // 203: lockstep.v1.StartRunResponse
-	(*FinishRunResponse)(nil),       // 204: lockstep.v1.FinishRunResponse
-	(*ListRunsResponse)(nil),        // 205: lockstep.v1.ListRunsResponse
-	(*Position)(nil),                // 206: lockstep.v1.Position
-	(Mode)(0),                       // 207: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 208: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 209: lockstep.v1.Grant
-	(KeyAction)(0),                  // 210: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 211: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 212: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 213: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),              // 214: lockstep.v1.RouteTable
-	(*Event)(nil),                   // 215: lockstep.v1.Event
-	(*Consistency)(nil),             // 216: lockstep.v1.Consistency
-	(*Lock)(nil),                    // 217: lockstep.v1.Lock
-	(*ReadInfo)(nil),                // 218: lockstep.v1.ReadInfo
-	(Policy)(0),                     // 219: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 220: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 221: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 222: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 223: lockstep.v1.LockDelay
-	(*Attempts)(nil),                // 224: lockstep.v1.Attempts
-	(*Range)(nil),                   // 225: lockstep.v1.Range
-	(RecordKind)(0),                 // 226: lockstep.v1.RecordKind
-	(*CopiedValue)(nil),             // 227: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),        // 228: lockstep.v1.FederatedCluster
+	(*InitCluster)(nil),             // 106: lockstep.v1.InitCluster
+	(*ListMembers)(nil),             // 107: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 108: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 109: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 110: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 111: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 112: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 113: lockstep.v1.History
+	(*HistorySource)(nil),           // 114: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 115: lockstep.v1.HistoryGap
+	(*GetCluster)(nil),              // 116: lockstep.v1.GetCluster
+	(*Cluster)(nil),                 // 117: lockstep.v1.Cluster
+	(*HealthProblem)(nil),           // 118: lockstep.v1.HealthProblem
+	(*GetStatus)(nil),               // 119: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 120: lockstep.v1.Status
+	(*Capacity)(nil),                // 121: lockstep.v1.Capacity
+	(*SplitBrain)(nil),              // 122: lockstep.v1.SplitBrain
+	(*Distance)(nil),                // 123: lockstep.v1.Distance
+	(*Certificates)(nil),            // 124: lockstep.v1.Certificates
+	(*CA)(nil),                      // 125: lockstep.v1.CA
+	(*ScheduledBackups)(nil),        // 126: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 127: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 128: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 129: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 130: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 131: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 132: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),      // 133: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 134: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),      // 135: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 136: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 137: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 138: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 139: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 140: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 141: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 142: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 143: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 144: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 145: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 146: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 147: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),         // 148: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),       // 149: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 150: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),   // 151: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),   // 152: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),    // 153: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),         // 154: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 155: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 156: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),      // 157: lockstep.v1.GetClusterResponse
+	(*InitClusterResponse)(nil),     // 158: lockstep.v1.InitClusterResponse
+	(*ListMembersResponse)(nil),     // 159: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 160: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 161: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 162: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),       // 163: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),        // 164: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),      // 165: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),     // 166: lockstep.v1.SetClustersResponse
+	(*ActivateClusterResponse)(nil), // 167: lockstep.v1.ActivateClusterResponse
+	(*SetRoutesResponse)(nil),       // 168: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),          // 169: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),           // 170: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),      // 171: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),   // 172: lockstep.v1.TransferRangeResponse
+	(*AcceptRangeResponse)(nil),     // 173: lockstep.v1.AcceptRangeResponse
+	(*GetRoutes)(nil),               // 174: lockstep.v1.GetRoutes
+	(*Routes)(nil),                  // 175: lockstep.v1.Routes
+	(*Draining)(nil),                // 176: lockstep.v1.Draining
+	(*GetRange)(nil),                // 177: lockstep.v1.GetRange
+	(*RangeState)(nil),              // 178: lockstep.v1.RangeState
+	(*InitRoutes)(nil),              // 179: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),             // 180: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),               // 181: lockstep.v1.SetRoutes
+	(*ActivateCluster)(nil),         // 182: lockstep.v1.ActivateCluster
+	(*Spread)(nil),                  // 183: lockstep.v1.Spread
+	(*Drain)(nil),                   // 184: lockstep.v1.Drain
+	(*Drained)(nil),                 // 185: lockstep.v1.Drained
+	(*CopyValues)(nil),              // 186: lockstep.v1.CopyValues
+	(*TransferRange)(nil),           // 187: lockstep.v1.TransferRange
+	(*AcceptRange)(nil),             // 188: lockstep.v1.AcceptRange
+	(*OpenSession_Outer)(nil),       // 189: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 190: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 191: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 192: lockstep.v1.Cluster.Node
+	(*Member)(nil),                  // 193: lockstep.v1.Member
+	(*Problem)(nil),                 // 194: lockstep.v1.Problem
+	(*TakePermits)(nil),             // 195: lockstep.v1.TakePermits
+	(*ResetLimiter)(nil),            // 196: lockstep.v1.ResetLimiter
+	(*GetRun)(nil),                  // 197: lockstep.v1.GetRun
+	(*StartRun)(nil),                // 198: lockstep.v1.StartRun
+	(*FinishRun)(nil),               // 199: lockstep.v1.FinishRun
+	(*ListRuns)(nil),                // 200: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),               // 201: lockstep.v1.DeleteRun
+	(*Rejection)(nil),               // 202: lockstep.v1.Rejection
+	(*RateDecision)(nil),            // 203: lockstep.v1.RateDecision
+	(*GetRunResponse)(nil),          // 204: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),        // 205: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),       // 206: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),        // 207: lockstep.v1.ListRunsResponse
+	(*Position)(nil),                // 208: lockstep.v1.Position
+	(Mode)(0),                       // 209: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 210: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 211: lockstep.v1.Grant
+	(KeyAction)(0),                  // 212: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 213: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 214: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 215: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),              // 216: lockstep.v1.RouteTable
+	(*Event)(nil),                   // 217: lockstep.v1.Event
+	(*Consistency)(nil),             // 218: lockstep.v1.Consistency
+	(*Lock)(nil),                    // 219: lockstep.v1.Lock
+	(*ReadInfo)(nil),                // 220: lockstep.v1.ReadInfo
+	(Policy)(0),                     // 221: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 222: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 223: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 224: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 225: lockstep.v1.LockDelay
+	(*Attempts)(nil),                // 226: lockstep.v1.Attempts
+	(*Range)(nil),                   // 227: lockstep.v1.Range
+	(RecordKind)(0),                 // 228: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),             // 229: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),        // 230: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -16632,9 +16730,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	191, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	191, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	192, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	193, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	193, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	194, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -16647,7 +16745,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	70,  // 17: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
 	73,  // 18: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
 	76,  // 19: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	118, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	119, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	28,  // 21: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	29,  // 22: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
 	68,  // 23: lockstep.v1.ClientFrame.get_lock:type_name -> lockstep.v1.GetLock
@@ -16660,408 +16758,412 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	43,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
 	45,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
 	53,  // 32: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	106, // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	107, // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	115, // 35: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
-	110, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	105, // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	93,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	96,  // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
-	30,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
-	31,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
-	32,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
-	33,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
-	34,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
-	38,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	172, // 46: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	175, // 47: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	177, // 48: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	178, // 49: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	179, // 50: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	180, // 51: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
-	181, // 52: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	182, // 53: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	184, // 54: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	185, // 55: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	186, // 56: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
-	193, // 57: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
-	194, // 58: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
-	195, // 59: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
-	196, // 60: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
-	197, // 61: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
-	198, // 62: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
-	199, // 63: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
-	192, // 64: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	200, // 65: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
-	18,  // 66: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 67: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 68: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	24,  // 69: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	25,  // 70: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	27,  // 71: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	47,  // 72: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	49,  // 73: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	52,  // 74: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	72,  // 75: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 76: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	77,  // 77: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	119, // 78: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	69,  // 79: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
-	67,  // 80: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	80,  // 81: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	82,  // 82: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	88,  // 83: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	84,  // 84: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
-	42,  // 85: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 86: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	55,  // 87: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	108, // 88: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	116, // 89: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	112, // 90: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	94,  // 91: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	97,  // 92: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	40,  // 93: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	36,  // 94: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	39,  // 95: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	173, // 96: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	176, // 97: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	183, // 98: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	201, // 99: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
-	202, // 100: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
-	203, // 101: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
-	204, // 102: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
-	205, // 103: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
-	206, // 104: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	187, // 105: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	206, // 106: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	206, // 107: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	16,  // 108: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	206, // 109: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 110: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	207, // 111: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	208, // 112: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	209, // 113: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	209, // 114: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	206, // 115: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	206, // 116: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 117: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	206, // 118: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 119: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	207, // 120: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 121: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	207, // 122: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	208, // 123: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	35,  // 124: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	210, // 125: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	37,  // 126: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	206, // 127: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	209, // 128: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	209, // 129: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	206, // 130: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 131: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	206, // 132: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 133: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	206, // 134: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 135: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 136: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 137: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	209, // 138: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	209, // 139: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	206, // 140: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	211, // 141: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	50,  // 142: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	212, // 143: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	213, // 144: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	206, // 145: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 146: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	209, // 147: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	209, // 148: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	206, // 149: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	54,  // 150: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	56,  // 151: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 152: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	206, // 153: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	59,  // 154: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	61,  // 155: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	58,  // 156: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	206, // 157: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	59,  // 158: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
-	64,  // 159: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	72,  // 160: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	65,  // 161: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	66,  // 162: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	63,  // 163: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	192, // 164: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	206, // 165: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	214, // 166: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	215, // 167: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	206, // 168: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 169: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	206, // 170: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	215, // 171: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	216, // 172: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	217, // 173: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	218, // 174: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
-	216, // 175: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	71,  // 176: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 177: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	217, // 178: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	218, // 179: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	211, // 180: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	216, // 181: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	74,  // 182: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 183: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	211, // 184: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	218, // 185: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	216, // 186: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	212, // 187: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	218, // 188: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 189: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	219, // 190: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	220, // 191: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	216, // 192: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	221, // 193: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	218, // 194: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	216, // 195: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	222, // 196: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	218, // 197: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	216, // 198: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	85,  // 199: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	211, // 200: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	218, // 201: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	209, // 202: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	223, // 203: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	86,  // 204: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	224, // 205: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	212, // 206: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	85,  // 207: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	216, // 208: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	217, // 209: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	221, // 210: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	91,  // 211: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	211, // 212: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	218, // 213: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	89,  // 214: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	188, // 215: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	189, // 216: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	90,  // 217: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	212, // 218: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	92,  // 219: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	207, // 220: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	209, // 221: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	223, // 222: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	212, // 223: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
-	216, // 224: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	101, // 225: lockstep.v1.GetACL.find:type_name -> lockstep.v1.RevokedCertificate
-	99,  // 226: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	100, // 227: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	101, // 228: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	218, // 229: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	95,  // 230: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	104, // 231: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	102, // 232: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
-	216, // 233: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	98,  // 234: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	98,  // 235: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	218, // 236: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 237: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	103, // 238: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
-	16,  // 239: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	94,  // 240: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	104, // 241: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 242: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	109, // 243: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	191, // 244: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	111, // 245: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	111, // 246: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	114, // 247: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	113, // 248: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	111, // 249: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	111, // 250: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	190, // 251: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	117, // 252: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
-	191, // 253: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	191, // 254: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	206, // 255: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	125, // 256: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	123, // 257: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	122, // 258: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	121, // 259: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	120, // 260: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
-	117, // 261: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
-	124, // 262: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	192, // 263: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 264: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 265: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 266: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 267: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 268: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 269: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 270: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 271: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 272: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 273: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 274: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 275: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 276: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 277: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 278: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 279: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 280: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 281: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 282: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 283: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	22,  // 284: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 285: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 286: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	72,  // 287: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 288: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 289: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	82,  // 290: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 291: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	88,  // 292: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	112, // 293: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	119, // 294: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	116, // 295: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	108, // 296: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	108, // 297: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	94,  // 298: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 299: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	173, // 300: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	176, // 301: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 302: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 303: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 304: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
-	22,  // 305: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 306: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	183, // 307: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 308: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 309: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	22,  // 310: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
-	216, // 311: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	214, // 312: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	174, // 313: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	225, // 314: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	225, // 315: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	226, // 316: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
-	217, // 317: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	227, // 318: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 319: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 320: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	228, // 321: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	228, // 322: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 323: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	214, // 324: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 325: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
-	214, // 326: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
-	16,  // 327: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 328: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	225, // 329: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	206, // 330: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 331: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	225, // 332: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	227, // 333: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 334: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 335: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
-	225, // 336: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
-	209, // 337: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	191, // 338: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	119, // 339: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 340: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 341: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 342: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 343: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 344: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	73,  // 345: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	128, // 346: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 347: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 348: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 349: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 350: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 351: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 352: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 353: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 354: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 355: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	78,  // 356: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 357: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	68,  // 358: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	70,  // 359: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 360: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 361: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	81,  // 362: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 363: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	87,  // 364: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	110, // 365: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 366: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	118, // 367: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	115, // 368: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	106, // 369: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	107, // 370: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 371: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	105, // 372: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	172, // 373: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	175, // 374: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	177, // 375: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	178, // 376: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	180, // 377: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
-	179, // 378: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	181, // 379: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	182, // 380: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	184, // 381: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	185, // 382: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	186, // 383: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
-	126, // 384: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	130, // 385: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	131, // 386: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	132, // 387: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	133, // 388: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	134, // 389: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	135, // 390: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	129, // 391: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	136, // 392: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	137, // 393: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	138, // 394: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	139, // 395: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	140, // 396: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	141, // 397: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	142, // 398: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	143, // 399: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	144, // 400: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	145, // 401: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	146, // 402: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	147, // 403: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	148, // 404: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	149, // 405: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	150, // 406: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	151, // 407: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	152, // 408: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	153, // 409: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	154, // 410: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 411: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	155, // 412: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	156, // 413: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	157, // 414: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	158, // 415: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	159, // 416: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	160, // 417: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	161, // 418: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	162, // 419: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	163, // 420: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	164, // 421: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	165, // 422: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
-	166, // 423: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	167, // 424: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	168, // 425: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	169, // 426: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	170, // 427: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	171, // 428: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
-	127, // 429: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	385, // [385:430] is the sub-list for method output_type
-	340, // [340:385] is the sub-list for method input_type
-	340, // [340:340] is the sub-list for extension type_name
-	340, // [340:340] is the sub-list for extension extendee
-	0,   // [0:340] is the sub-list for field type_name
+	107, // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	108, // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	116, // 35: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
+	106, // 36: lockstep.v1.ClientFrame.init_cluster:type_name -> lockstep.v1.InitCluster
+	111, // 37: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	105, // 38: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	93,  // 39: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	96,  // 40: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
+	30,  // 41: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
+	31,  // 42: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
+	32,  // 43: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
+	33,  // 44: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
+	34,  // 45: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
+	38,  // 46: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
+	174, // 47: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	177, // 48: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	179, // 49: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	180, // 50: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	181, // 51: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	182, // 52: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
+	183, // 53: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	184, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	186, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	187, // 56: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	188, // 57: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
+	195, // 58: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
+	196, // 59: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
+	197, // 60: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
+	198, // 61: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
+	199, // 62: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
+	200, // 63: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
+	201, // 64: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
+	194, // 65: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	202, // 66: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	18,  // 67: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 68: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 69: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	24,  // 70: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	25,  // 71: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	27,  // 72: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	47,  // 73: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	49,  // 74: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	52,  // 75: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	72,  // 76: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 77: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	77,  // 78: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	120, // 79: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	69,  // 80: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
+	67,  // 81: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	80,  // 82: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	82,  // 83: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 84: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	84,  // 85: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	42,  // 86: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 87: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	55,  // 88: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	109, // 89: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	117, // 90: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	113, // 91: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	94,  // 92: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	97,  // 93: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	40,  // 94: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	36,  // 95: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	39,  // 96: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	175, // 97: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	178, // 98: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	185, // 99: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	203, // 100: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
+	204, // 101: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
+	205, // 102: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
+	206, // 103: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
+	207, // 104: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
+	208, // 105: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	189, // 106: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	208, // 107: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	208, // 108: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	16,  // 109: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	208, // 110: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 111: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	209, // 112: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	210, // 113: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	211, // 114: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	211, // 115: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	208, // 116: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	208, // 117: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 118: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	208, // 119: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 120: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	209, // 121: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 122: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	209, // 123: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	210, // 124: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	35,  // 125: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	212, // 126: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	37,  // 127: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	208, // 128: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	211, // 129: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	211, // 130: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	208, // 131: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 132: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	208, // 133: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 134: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	208, // 135: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 136: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 137: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 138: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	211, // 139: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	211, // 140: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	208, // 141: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	213, // 142: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	50,  // 143: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	214, // 144: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	215, // 145: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	208, // 146: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 147: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
+	211, // 148: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	211, // 149: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	208, // 150: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	54,  // 151: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	56,  // 152: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 153: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	208, // 154: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	59,  // 155: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	61,  // 156: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	58,  // 157: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	208, // 158: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	59,  // 159: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
+	64,  // 160: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	72,  // 161: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	65,  // 162: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	66,  // 163: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	63,  // 164: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	194, // 165: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	208, // 166: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	216, // 167: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	217, // 168: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	208, // 169: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 170: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	208, // 171: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	217, // 172: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	218, // 173: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	219, // 174: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	220, // 175: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
+	218, // 176: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	71,  // 177: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 178: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	219, // 179: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	220, // 180: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	213, // 181: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	218, // 182: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	74,  // 183: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 184: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	213, // 185: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	220, // 186: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	218, // 187: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	214, // 188: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	220, // 189: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 190: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	221, // 191: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	222, // 192: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	218, // 193: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	223, // 194: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	220, // 195: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	218, // 196: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	224, // 197: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	220, // 198: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	218, // 199: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	85,  // 200: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	213, // 201: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	220, // 202: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	211, // 203: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	225, // 204: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	86,  // 205: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	226, // 206: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	214, // 207: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	85,  // 208: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	218, // 209: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	219, // 210: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	223, // 211: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	91,  // 212: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	213, // 213: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	220, // 214: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	89,  // 215: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	190, // 216: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	191, // 217: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	90,  // 218: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	214, // 219: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	92,  // 220: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
+	209, // 221: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	211, // 222: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	225, // 223: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	214, // 224: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	218, // 225: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	101, // 226: lockstep.v1.GetACL.find:type_name -> lockstep.v1.RevokedCertificate
+	99,  // 227: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	100, // 228: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	101, // 229: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	220, // 230: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	95,  // 231: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	104, // 232: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	102, // 233: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
+	218, // 234: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	98,  // 235: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	98,  // 236: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	220, // 237: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 238: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	103, // 239: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
+	16,  // 240: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	94,  // 241: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	104, // 242: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 243: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	110, // 244: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	193, // 245: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	112, // 246: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	112, // 247: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	115, // 248: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	114, // 249: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	112, // 250: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	112, // 251: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	192, // 252: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	118, // 253: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
+	193, // 254: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	193, // 255: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	208, // 256: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	126, // 257: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	124, // 258: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	123, // 259: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	122, // 260: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	121, // 261: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	118, // 262: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
+	125, // 263: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	194, // 264: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 265: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 266: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 267: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 268: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 269: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 270: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 271: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 272: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 273: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 274: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 275: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 276: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 277: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 278: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 279: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 280: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 281: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 282: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 283: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 284: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 285: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 286: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 287: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	72,  // 288: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 289: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 290: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	82,  // 291: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 292: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 293: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	113, // 294: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	120, // 295: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	117, // 296: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	22,  // 297: lockstep.v1.InitClusterResponse.done:type_name -> lockstep.v1.Done
+	109, // 298: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	109, // 299: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 300: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 301: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	175, // 302: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	178, // 303: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 304: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 305: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 306: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
+	22,  // 307: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 308: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	185, // 309: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 310: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 311: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 312: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
+	218, // 313: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	216, // 314: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	176, // 315: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	227, // 316: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	227, // 317: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	228, // 318: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	219, // 319: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	229, // 320: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 321: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 322: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	230, // 323: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	230, // 324: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 325: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	216, // 326: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 327: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
+	216, // 328: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
+	16,  // 329: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 330: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	227, // 331: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	208, // 332: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 333: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	227, // 334: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	229, // 335: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 336: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 337: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
+	227, // 338: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
+	211, // 339: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	193, // 340: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	120, // 341: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 342: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 343: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 344: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 345: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 346: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 347: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	129, // 348: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 349: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 350: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 351: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 352: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 353: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 354: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 355: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 356: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 357: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	78,  // 358: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 359: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	68,  // 360: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	70,  // 361: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 362: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 363: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	81,  // 364: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 365: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 366: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	111, // 367: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 368: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	119, // 369: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	116, // 370: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	106, // 371: lockstep.v1.ClusterService.InitCluster:input_type -> lockstep.v1.InitCluster
+	107, // 372: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	108, // 373: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 374: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	105, // 375: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	174, // 376: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	177, // 377: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	179, // 378: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	180, // 379: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	182, // 380: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
+	181, // 381: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	183, // 382: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	184, // 383: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	186, // 384: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	187, // 385: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	188, // 386: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
+	127, // 387: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	131, // 388: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	132, // 389: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	133, // 390: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	134, // 391: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	135, // 392: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	136, // 393: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	130, // 394: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	137, // 395: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	138, // 396: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	139, // 397: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	140, // 398: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	141, // 399: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	142, // 400: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	143, // 401: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	144, // 402: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	145, // 403: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	146, // 404: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	147, // 405: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	148, // 406: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	149, // 407: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	150, // 408: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	151, // 409: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	152, // 410: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	153, // 411: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	154, // 412: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	155, // 413: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 414: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	156, // 415: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	157, // 416: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	158, // 417: lockstep.v1.ClusterService.InitCluster:output_type -> lockstep.v1.InitClusterResponse
+	159, // 418: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	160, // 419: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	161, // 420: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	162, // 421: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	163, // 422: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	164, // 423: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	165, // 424: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	166, // 425: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	167, // 426: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
+	168, // 427: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	169, // 428: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	170, // 429: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	171, // 430: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	172, // 431: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	173, // 432: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
+	128, // 433: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	388, // [388:434] is the sub-list for method output_type
+	342, // [342:388] is the sub-list for method input_type
+	342, // [342:342] is the sub-list for extension type_name
+	342, // [342:342] is the sub-list for extension extendee
+	0,   // [0:342] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -17100,6 +17202,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_ListMembers)(nil),
 		(*ClientFrame_ChangeMember)(nil),
 		(*ClientFrame_GetCluster)(nil),
+		(*ClientFrame_InitCluster)(nil),
 		(*ClientFrame_ListHistory)(nil),
 		(*ClientFrame_SetAcl)(nil),
 		(*ClientFrame_GetAcl)(nil),
@@ -17187,22 +17290,22 @@ func file_lockstep_v1_client_proto_init() {
 		(*WatchFrame_Unconfirmed)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[110].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[111].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[119].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[120].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[121].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Response)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[127].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[128].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[128].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[129].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -17212,7 +17315,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   182,
+			NumMessages:   184,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

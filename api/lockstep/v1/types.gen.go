@@ -900,6 +900,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "change_member"
 	case *ClientFrame_GetCluster:
 		return "get_cluster"
+	case *ClientFrame_InitCluster:
+		return "init_cluster"
 	case *ClientFrame_ListHistory:
 		return "list_history"
 	case *ClientFrame_SetAcl:

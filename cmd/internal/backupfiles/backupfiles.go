@@ -174,25 +174,6 @@ func Newest(directory string) (file string, err error) {
 	return file, err
 }
 
-// NewestOf returns the named cluster's most recent backup in a directory, and the time it was saved.
-// file is empty if there is no backup or the directory does not exist.
-func NewestOf(directory, cluster string) (file string, saved time.Time, err error) {
-	entries, err := os.ReadDir(directory)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", saved, nil
-	}
-	for _, e := range entries {
-		if !e.Type().IsRegular() || !strings.HasSuffix(e.Name(), Suffix) {
-			continue
-		}
-		path := filepath.Join(directory, e.Name())
-		if h := headerOf(path); h.Cluster == cluster && h.Saved.After(saved) {
-			file, saved = path, h.Saved
-		}
-	}
-	return file, saved, err
-}
-
 // headerOf returns as much of a backup's header as can be read, even if another version wrote it.
 func headerOf(file string) backup.Header {
 	f, err := os.Open(file)

@@ -52,12 +52,8 @@ type Settings struct {
 		Keep      uint64
 	}
 	Proxy struct{ From []netip.Prefix }
-	Form  struct {
-		After        time.Duration
-		IgnoreBefore time.Time
-		FirstToken   uint64
-	}
-	Stop struct{ Timeout time.Duration }
+	Form  struct{ FirstToken uint64 }
+	Stop  struct{ Timeout time.Duration }
 }
 
 // TLS holds the PEM file paths for mutual TLS, and the rules that map certificates to identities.
@@ -121,7 +117,6 @@ func Default() Settings {
 	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour
 	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFree), Bytes(files.SegmentSize)
 	s.Backup.Every, s.Backup.Keep = 6*time.Hour, 28
-	s.Form.After = node.FormAfter
 	s.Stop.Timeout = node.StopTimeout
 	return s
 }

@@ -126,7 +126,6 @@ func TestValidate(t *testing.T) {
 	for _, c := range []struct{ name, from, to, want string }{
 		{"no node", "node: n1\n", "", "node: is missing"},
 		{"node with capitals", "node: n1", "node: N1", `:1: node: "N1" is not a node ID`},
-		{"traces ignored forever", "log:", "form:\n  ignore-before: 2999-01-01T00:00:00Z\nlog:", "form.ignore-before: is in the future"},
 		{"no tokens left", "log:", "form:\n  first-token: 9007199254740991\nlog:", "fencing tokens are limited to 53 bits"},
 		{"no data", "data: data\n", "", "data: is missing"},
 		{"no port", "listen: 127.0.0.1:7411", "listen: 127.0.0.1", `:3: listen: "127.0.0.1" is not an address: use host:port`},

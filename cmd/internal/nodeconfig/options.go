@@ -19,8 +19,8 @@ func options(s *Settings) *pflag.FlagSet {
 	f.StringVar((*string)(&s.Transport), "transport", string(s.Transport),
 		"transport for outgoing peer connections: quic, tcp, or auto (QUIC with TCP fallback)")
 	f.StringVar(&s.Data, "data", s.Data, "data directory for the Raft log, snapshots and node identity")
-	f.Var((*members)(&s.Members), "members", "initial cluster members, identical on all nodes; leave empty to join an "+
-		"existing cluster. After bootstrap, used only to find members whose addresses have changed")
+	f.Var((*members)(&s.Members), "members", "members of the cluster that \"lockstep init\" creates, identical on all nodes; "+
+		"leave empty to join an existing cluster")
 	f.Var((*principals)(&s.Operators), "operators",
 		"principals allowed to administer the cluster until ACL rules are defined, such as ops-*")
 	f.StringVar(&s.TLS.CA, "tls-ca", s.TLS.CA, "path to the trusted CA certificates (PEM)")
@@ -93,10 +93,6 @@ func options(s *Settings) *pflag.FlagSet {
 	f.Var((*duration)(&s.Backup.Every), "backup-every", "interval between scheduled backups")
 	f.Var((*count)(&s.Backup.Keep), "backup-keep", "number of scheduled backups to retain for this node")
 	f.BoolVar(&s.Backup.Optional, "backup-optional", s.Backup.Optional, "do not warn if no node has a backup directory")
-	f.Var((*duration)(&s.Form.After), "form-after",
-		"how long to search for an existing cluster with the same name before bootstrapping a new one")
-	f.Var((*timestamp)(&s.Form.IgnoreBefore), "form-ignore-before",
-		"bootstrap an empty cluster even if backups or audit logs older than this time exist, such as 2026-05-01T03:00:00Z")
 	f.Var((*count)(&s.Form.FirstToken), "form-first-token",
 		"first fencing token for a new cluster; if 0, it is derived from the clock so that it exceeds earlier clusters' tokens")
 	f.Var((*duration)(&s.Stop.Timeout), "stop-timeout", "timeout for graceful shutdown, including leadership transfer")

@@ -26,8 +26,6 @@ const (
 	MinTimeout = 50 * time.Millisecond
 	// MaxTimeout caps timeouts so that a failover cannot take many minutes.
 	MaxTimeout = time.Minute
-	// MaxFormAfter is the longest delay before a new cluster is bootstrapped.
-	MaxFormAfter = time.Minute
 	// MinBackupEvery is the minimum interval between scheduled backups.
 	MinBackupEvery = time.Second
 	// MaxStopTimeout is the longest graceful shutdown timeout.
@@ -57,9 +55,6 @@ func (l *Loaded) Validate() error {
 	c.check("audit.keep", l.Audit.Keep >= time.Hour, "%v is shorter than 1h; to disable the audit log, set audit.size to 0B", l.Audit.Keep)
 	c.check("backup.every", l.Backup.Every >= MinBackupEvery, "%v is below %v", l.Backup.Every, MinBackupEvery)
 	c.check("backup.keep", l.Backup.Keep >= 1, "%d is below 1", l.Backup.Keep)
-	c.check("form.after", l.Form.After >= 0 && l.Form.After <= MaxFormAfter, "%v is outside the range 0 to %v", l.Form.After, MaxFormAfter)
-	c.check("form.ignore-before", time.Until(l.Form.IgnoreBefore) < time.Hour,
-		"is in the future, which would hide data loss in the new cluster: use the current time")
 	c.verdict("form.first-token", recovery.CheckFirstToken(l.Form.FirstToken))
 	c.check("stop.timeout", l.Stop.Timeout > 0 && l.Stop.Timeout <= MaxStopTimeout,
 		"%v is outside the range 0 to %v", l.Stop.Timeout, MaxStopTimeout)

@@ -41,26 +41,6 @@ func (v *duration) Set(s string) error {
 func (v *duration) String() string { return time.Duration(*v).String() }
 func (v *duration) Type() string   { return "duration" }
 
-// timestamp is a flag value in RFC 3339 format. The empty string represents the zero time.
-type timestamp time.Time
-
-func (v *timestamp) Set(s string) error {
-	at, err := time.Parse(time.RFC3339, s)
-	if err != nil && s != "" {
-		return fmt.Errorf("%q is not a time: use a value such as 2026-05-01T03:00:00Z", s)
-	}
-	*v = timestamp(at)
-	return nil
-}
-
-func (v *timestamp) String() string {
-	if time.Time(*v).IsZero() {
-		return ""
-	}
-	return time.Time(*v).Format(time.RFC3339)
-}
-func (v *timestamp) Type() string { return "time" }
-
 type count uint64
 
 func (v *count) Set(s string) error {

@@ -68,7 +68,8 @@ type Log struct {
 	counting sync.Mutex
 	thinned  uint64
 
-	// The following fields are owned by the writer goroutine.
+	// writing guards the following fields, and writes to files.
+	writing    sync.Mutex
 	translator audit.Translator
 	encoder    audit.Encoder
 	// lines buffers unwritten records, and next is the position of the newest one. last is the position
@@ -132,12 +133,16 @@ func (l *Log) run() {
 			case <-l.stop:
 			}
 		case <-ticker.C:
+			l.writing.Lock()
 			l.files.tidy()
+			l.writing.Unlock()
 		case <-l.stop:
 			stopped = true
 		}
+		l.writing.Lock()
 		batch = l.Take(batch, stopped)
 		l.write(batch)
+		l.writing.Unlock()
 		if stopped {
 			return
 		}

@@ -265,11 +265,8 @@ func TestPositionTracksSeenEntries(t *testing.T) {
 		return err == nil && info.Size() > int64(len(known)) // the log rewrites the position with padded numbers
 	}, 10*time.Second, 20*time.Millisecond, "the log does not note how far the node has got")
 	assert.Equal(t, audit.Position{Epoch: 1, Index: 4712}, l.files.through())
-	epoch, at := LastEntry(cfg.Directory)
-	assert.EqualValues(t, 1, epoch)
-	assert.False(t, at.IsZero())
-	epoch, _ = LastEntry(t.TempDir())
-	assert.Zero(t, epoch)
+	assert.EqualValues(t, 1, LastEpoch(cfg.Directory))
+	assert.Zero(t, LastEpoch(t.TempDir()))
 	require.NoError(t, l.Close())
 	require.NoError(t, os.WriteFile(join(cfg.Directory, positionFile), []byte("garbage"), 0o600))
 	l = opened(t, cfg)

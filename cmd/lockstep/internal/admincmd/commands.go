@@ -9,6 +9,7 @@ import (
 // Commands returns the cluster administration commands.
 func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
 	return []*cobra.Command{
+		initCommand(conn, out),
 		statusCommand(conn, out),
 		conn.PerCluster(membersCommand(conn, out)),
 		policyCommand(conn, out),

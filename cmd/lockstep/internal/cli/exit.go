@@ -104,6 +104,7 @@ var generalExits = []exitRule{
 	{client.ReasonDeadlock, ExitNotAcquired, "run `lockstep deadlocks` to see the requests involved"},
 	{client.ReasonPermits, ExitNotAcquired, "run `lockstep locks` to see who holds the permits"},
 	{client.ReasonNamespaceInUse, ExitNotAcquired, "run `lockstep locks PATH` to see which locks are held"},
+	{client.ReasonClusterExists, ExitNotAcquired, "run `lockstep status` to check it"},
 	{client.ReasonMembership, ExitNotAcquired, ""},
 	{client.ReasonRoutes, ExitNotAcquired, ""},
 	{client.ReasonMoved, ExitUnavailable, "try again, or run `lockstep routes` to see which cluster owns the path"},

@@ -192,6 +192,13 @@ func (c *cluster) run(ctx context.Context, hurry <-chan struct{}) error {
 	for _, ch := range c.children {
 		go func() { ended <- c.keep(supervised, ch) }()
 	}
+	for _, s := range c.sites() {
+		go func() {
+			if err := s.initCluster(supervised); err != nil && supervised.Err() == nil {
+				c.printf("Failed to create cluster %s: %v", s.plan.Cluster, err)
+			}
+		}()
+	}
 	go c.announce(supervised)
 
 	var given []error

@@ -34,6 +34,20 @@ type site struct {
 	plan   *localcluster.Plan
 }
 
+// initCluster waits for the nodes to start, and creates the cluster unless it exists.
+func (s site) initCluster(ctx context.Context) error {
+	c, err := client.Open(ctx, client.WithDataDir(s.layout.Root), client.WithCluster(s.plan.Cluster),
+		client.WithEndpoints(s.plan.LocalAddresses()...), client.WithAgent(version.Agent("lockstepd-dev")), client.WithBackgroundConnect())
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := admin.New(c).InitCluster(ctx); !errors.Is(err, client.ReasonClusterExists) {
+		return err
+	}
+	return nil
+}
+
 // prepare creates the files for all clusters. The first cluster uses the data directory itself, and
 // the others use subdirectories named b, c and so on.
 func prepare(first localcluster.Layout, cfg Config) (sites []site, err error) {

@@ -27,16 +27,17 @@ spec:
       {{- include "lockstep.pod" . | nindent 6 }}
       restartPolicy: Never
       # Init containers run in order. Load the rules first, because a password grants access to every lock until rules exist.
+      # The long timeouts let the Job wait until an operator has created the cluster.
       initContainers:
         {{- if .Values.permissions.rules }}
         - name: rules
           {{- include "lockstep.operatorContainer" . | nindent 10 }}
-          args: [acl, load, /etc/lockstep/permissions.yaml, --yes, --timeout=2m]
+          args: [acl, load, /etc/lockstep/permissions.yaml, --yes, --timeout=720h]
         {{- end }}
         {{- range $i, $password := .Values.passwords }}
         - name: password-{{ $i }}
           {{- include "lockstep.operatorContainer" $ | nindent 10 }}
-          args: [passwords, issue, {{ quote $password.principal }}, --file=/etc/lockstep/password-{{ $i }}, --timeout=2m]
+          args: [passwords, issue, {{ quote $password.principal }}, --file=/etc/lockstep/password-{{ $i }}, --timeout=720h]
         {{- end }}
       containers:
         - name: result

@@ -127,7 +127,7 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-  # Backups use a separate volume. If all data volumes are lost, their presence stops the nodes from forming a new, empty cluster.
+  # Backups use a separate volume, so that they survive the loss of the data volume.
   volumeClaimTemplates:
     {{- range $name, $storage := .Values.storage }}
     - apiVersion: v1

@@ -1,0 +1,79 @@
+package admin_test
+
+import (
+	"context"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/nodes"
+	"lockstep/nodes/nodestest"
+)
+
+// runOnEmptyNodes runs test against nodes that are waiting for InitCluster.
+func runOnEmptyNodes(t *testing.T, cfg nodestest.Config, test func(*testing.T, *nodestest.Cluster)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		cfg.SkipInit = true
+		c := nodestest.Start(t, cfg)
+		defer c.Stop()
+		test(t, c)
+	})
+}
+
+// initCluster calls InitCluster from a new client that has every node as an endpoint.
+func initCluster(t *testing.T, c *nodestest.Cluster) error {
+	t.Helper()
+	network, _ := c.Client("alice")
+	deps := client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))}
+	cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), deps)
+	require.NoError(t, err)
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	return admin.New(cl).InitCluster(ctx)
+}
+
+func TestInitClusterNeedsEveryMember(t *testing.T) {
+	runOnEmptyNodes(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		c.Crash("n3")
+		err := initCluster(t, c)
+		require.ErrorIs(t, err, client.ErrUnavailable)
+		require.ErrorContains(t, err, "cannot reach n3")
+		c.Restart("n3")
+		time.Sleep(time.Minute)
+		require.Empty(t, c.Leading(), "a failed request must not take effect later")
+		require.NoError(t, initCluster(t, c))
+		c.Leader()
+		require.ErrorIs(t, initCluster(t, c), client.ReasonClusterExists)
+	})
+}
+
+func TestInitClusterNeedsAnOperator(t *testing.T) {
+	cfg := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Operators = []string{"operator"} }}
+	runOnEmptyNodes(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		require.ErrorIs(t, initCluster(t, c), client.ErrNotPermitted)
+	})
+}
+
+// The first node of a cluster that has grown lists only itself, so it cannot find the others.
+func TestInitClusterChecksUnlistedEndpoints(t *testing.T) {
+	runOnEmptyNodes(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
+		c.Prepare(nodestest.Extra{Host: "n2"})
+		c.Restart("n2")
+		require.NoError(t, initCluster(t, c))
+		require.NoError(t, c.Node(c.Leader()).Add(t.Context(), "n2", c.Address("n2")))
+		time.Sleep(10 * time.Second)
+		c.Crash("n1")
+		c.Exchange("n1", nil)
+		c.Isolate("n1")
+		c.Restart("n1")
+		require.ErrorIs(t, initCluster(t, c), client.ReasonClusterExists)
+		require.Empty(t, c.Node("n1").ClusterID())
+	})
+}

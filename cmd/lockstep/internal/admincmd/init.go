@@ -1,0 +1,101 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+const (
+	// initTimeout is the default --timeout for init, which often runs while the nodes are still starting.
+	initTimeout = 30 * time.Second
+	// initNoticeDelay is how long init runs before it prints what it is waiting for.
+	initNoticeDelay = 5 * time.Second
+)
+
+// errInitUnfinished is returned if the nodes accepted the request, but did not elect a leader in time.
+var errInitUnfinished error = &cli.Error{
+	Text: "the cluster is being created, but has no leader yet",
+	Code: cli.ExitUnavailable,
+	Hint: "the nodes finish on their own once they can all reach each other; run `lockstep status` for details",
+}
+
+// createdCluster is the output of init.
+type createdCluster struct {
+	Cluster   string             `json:"cluster"`
+	ClusterID string             `json:"cluster_id"`
+	Members   []admin.MemberInfo `json:"members"`
+}
+
+func initCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "init",
+		SuggestFor: []string{"bootstrap", "create"},
+		Short:      "Create a new cluster",
+		Long: `Create a cluster from the nodes in their "members" option. Run this once, as an operator, after
+starting the nodes for the first time. Every member must be reachable and have an empty data
+directory. The command waits 30 seconds for them, unless you set --timeout. If the cluster already
+exists, it fails and changes nothing.
+
+Never run this command from a startup script or deployment hook. Nodes whose volumes are not mounted
+look empty, so it would create a second cluster that grants locks already held in the real one.`,
+		Annotations: cmdline.Footer(`Exit Codes:
+  69   a member is unreachable
+  75   the cluster already exists, or the member lists differ
+  77   the certificate is not an operator's`),
+		Example: `  lockstep init
+  lockstep init --timeout 5m`,
+		Args: cli.ExactArgs(),
+	}
+	format := render.OutputFlag(cmd)
+	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
+		if !cmd.Flags().Changed("timeout") {
+			conn.Timeout = initTimeout
+		}
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		notice := time.AfterFunc(initNoticeDelay, func() {
+			fmt.Fprintf(out.Stderr, "lockstep: waiting up to %v for all members to start\n", conn.Timeout)
+		})
+		defer notice.Stop()
+		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			created, err := createCluster(ctx, admin.New(c))
+			if err != nil {
+				return err
+			}
+			if *format != render.Table {
+				return render.Document(out.Stdout, *format, created)
+			}
+			var names []string
+			for _, m := range created.Members {
+				names = append(names, m.Node)
+			}
+			return render.Fprintf(out.Stdout, "Created cluster %s with ID %s (members: %s).\n",
+				created.Cluster, created.ClusterID, strings.Join(names, ", "))
+		})
+	}
+	return cmd
+}
+
+// createCluster creates the cluster and waits for its first leader.
+func createCluster(ctx context.Context, operator *admin.Client) (createdCluster, error) {
+	if err := operator.InitCluster(ctx); err != nil {
+		return createdCluster{}, err
+	}
+	members, listErr := operator.ListMembers(ctx)
+	status, statusErr := operator.Status(ctx, "" /* connected node */)
+	if err := cmp.Or(listErr, statusErr); err != nil {
+		return createdCluster{}, fmt.Errorf("%w: %w", errInitUnfinished, err)
+	}
+	return createdCluster{Cluster: status.Cluster, ClusterID: status.ClusterID, Members: members}, nil
+}

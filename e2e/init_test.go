@@ -1,0 +1,80 @@
+//go:build unix
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+// All data volumes are lost. The audit logs are on other volumes, and survive.
+func TestWipedClusterWaitsForInitOrRestore(t *testing.T) {
+	t.Parallel()
+	testenv.Slow(t, "restarts nodes many times")
+	auditRoot, backup := t.TempDir(), filepath.Join(t.TempDir(), "x.backup")
+	c := harness.StartCluster(t, harness.Options{Serve: []string{"--form-first-token", "0"}, Before: func(c *harness.Cluster) {
+		for _, n := range c.Nodes {
+			text, err := os.ReadFile(c.Layout().Config(n.Name))
+			require.NoError(t, err)
+			text = fmt.Appendf(text, "audit.directory: %s\n", filepath.Join(auditRoot, n.Name))
+			require.NoError(t, os.WriteFile(c.Layout().Config(n.Name), text, 0o600))
+		}
+	}})
+	wipeAll := func() {
+		time.Sleep(time.Second) // first tokens have one-second resolution
+		for _, n := range c.Nodes {
+			n.Kill(t)
+			c.Wipe(t, n)
+		}
+		for _, n := range c.Nodes {
+			n.Start(t)
+		}
+		code, out := c.Run(t, "status", "--wait", "4s")
+		require.Equal(t, 69, code, out)
+		require.Contains(t, out, "lockstep init")
+	}
+	first := nextToken(t, c, "/old")
+	code, out := c.Run(t, "init")
+	assert.Equal(t, 75, code, out)
+
+	wipeAll()
+	assert.Contains(t, c.Must(t, "init"), "Created cluster dev")
+	second := nextToken(t, c, "/new")
+	assert.Greater(t, second, first)
+	harness.Eventually(t, "the new cluster's audit records", func() bool { return strings.Contains(c.Must(t, "history"), "/new") })
+	assert.NotContains(t, c.Must(t, "history"), "/old")
+	archived, err := filepath.Glob(filepath.Join(auditRoot, "*", "until-*", "audit.log"))
+	require.NoError(t, err)
+	assert.Len(t, archived, len(c.Nodes))
+	c.Must(t, "set", "/config", "precious")
+	c.Must(t, "backup", "save", backup)
+
+	wipeAll()
+	c.Nodes[1].Kill(t)
+	assert.Contains(t, c.Restore(t, c.Nodes[1].Name, backup), "are not protected")
+	c.Nodes[1].Start(t)
+	c.Must(t, "status", "--wait", "30s")
+	assert.Greater(t, nextToken(t, c, "/new"), second)
+	assert.Equal(t, "precious", c.Must(t, "get", "/config"))
+}
+
+// nextToken acquires and releases a lock with the CLI, and returns its fencing token.
+func nextToken(t *testing.T, c *harness.Cluster, path string, flags ...string) uint64 {
+	t.Helper()
+	out := c.Must(t, slices.Concat([]string{"lock", path}, flags, []string{"--", "sh", "-c", "printf $LOCKSTEP_TOKEN"})...)
+	token, err := strconv.ParseUint(out, 10, 64)
+	require.NoError(t, err)
+	return token
+}

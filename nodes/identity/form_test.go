@@ -1,0 +1,35 @@
+package identity
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// initWith asks p to create the cluster while the given nodes are reachable.
+func (p *process) initWith(reachable ...*process) *lockstepv1.Problem {
+	probed := make(map[string]*lockstepv1.Introduction)
+	for _, other := range reachable {
+		probed[other.node] = other.Introduce(p.node)
+	}
+	return p.InitCluster(probed)
+}
+
+func TestInitDoesNotRelyOnEarlierHandshakes(t *testing.T) {
+	n1, n2, n3 := start(t, "n1", nil), start(t, "n2", nil), start(t, "n3", nil)
+	introducePair(n1, n3)
+	assert.Contains(t, n1.initWith(n2).GetDetail(), "cannot reach n3")
+	introducePair(n1, n3)
+	assert.Empty(t, n1.record.Charter, "a rejected request must not take effect later")
+}
+
+func TestInitDoesNotApplyToReplacedDisks(t *testing.T) {
+	n1 := agreeing(t, func() {})
+	n2, n3 := start(t, "n2", nil), start(t, "n3", nil)
+	introducePair(n2, n3)
+	introducePair(n1, n2)
+	assert.Empty(t, n2.record.Charter)
+	assert.Contains(t, n2.NotReadyReason(), "cannot be formed")
+}

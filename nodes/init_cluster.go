@@ -1,0 +1,30 @@
+package nodes
+
+import (
+	"context"
+	"maps"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// InitCluster creates a cluster from Config.Members, which must all be reachable and empty. It returns
+// nil once the decision is durable, and the members then finish on their own. Otherwise nothing has
+// changed. A problem with CODE_MEMBERSHIP needs an operator's attention, and any other is temporary.
+func (n *Node) InitCluster(ctx context.Context) *lockstepv1.Problem {
+	if !n.isRunning() {
+		return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_STOPPING, Detail: n.cfg.Node + " is starting or stopping"}
+	}
+	others := maps.Clone(n.cfg.Members)
+	delete(others, n.cfg.Node)
+	problem := n.identity.Load().InitCluster(n.peers.IntroductionsAt(ctx, others))
+	if problem.GetCode() == lockstepv1.Code_CODE_NO_MEMBER { // clients would retry this code
+		problem.Code = lockstepv1.Code_CODE_MEMBERSHIP
+	}
+	return problem
+}
+
+func (n *Node) creatingCluster() {
+	if n.deps.CreatingCluster != nil {
+		n.deps.CreatingCluster()
+	}
+}
