@@ -78,3 +78,58 @@ func nextToken(t *testing.T, c *harness.Cluster, path string, flags ...string) u
 	require.NoError(t, err)
 	return token
 }
+
+func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
+	t.Parallel()
+	testenv.Slow(t, "restarts nodes many times")
+	c := harness.StartCluster(t, harness.Options{})
+	c.Must(t, "set", "/config", "precious")
+	c.Must(t, "status", "--wait", "30s")
+	snapshots := t.TempDir()
+	var addresses, members []string
+	for i, n := range c.Nodes {
+		n.Kill(t)
+		require.NoError(t, os.CopyFS(filepath.Join(snapshots, n.Name), os.DirFS(c.Layout().Data(n.Name))))
+		addresses = append(addresses, harness.FreeAddress(t))
+		members = append(members, n.Name+"="+addresses[i])
+	}
+	argsOfCopy := func(i int, command ...string) []string {
+		name := c.Nodes[i].Name
+		return append(command, "--config", c.Layout().Config(name), "--data", filepath.Join(snapshots, name),
+			"--listen", addresses[i], "--members", strings.Join(members, ","))
+	}
+	startCopy := func(i int) *harness.Process {
+		return harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: argsOfCopy(i, "serve")})
+	}
+	recoverFirst := argsOfCopy(0, "recover", "--accept-loss", "--old-cluster-stopped")
+	endpoints := "--endpoints=" + strings.Join(addresses, ",")
+
+	for _, n := range c.Nodes {
+		n.Start(t)
+	}
+	c.WaitLeader(t)
+	lastToken := nextToken(t, c, "/db")
+	code, out := harness.RunLockstepd(t, recoverFirst...)
+	require.NotZero(t, code, out)
+	require.Contains(t, out, "still running at its old address")
+	for _, n := range c.Nodes {
+		n.Kill(t)
+	}
+
+	copies := []*harness.Process{startCopy(0), startCopy(1), startCopy(2)}
+	code, out = c.Run(t, "status", "--wait", "10s", endpoints)
+	require.Equal(t, 69, code, out)
+	require.Contains(t, out, "their disks may be copies")
+	for _, p := range copies {
+		p.Kill(t)
+	}
+	harness.MustLockstepd(t, recoverFirst...)
+	startCopy(0)
+	for i := 1; i < len(c.Nodes); i++ {
+		require.NoError(t, os.RemoveAll(filepath.Join(snapshots, c.Nodes[i].Name)))
+		startCopy(i)
+		c.Must(t, "members", "add", c.Nodes[i].Name, addresses[i], endpoints, "--timeout=30s")
+	}
+	assert.Greater(t, nextToken(t, c, "/db", endpoints), lastToken)
+	assert.Equal(t, "precious", c.Must(t, "get", "/config", endpoints))
+}

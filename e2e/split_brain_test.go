@@ -74,7 +74,8 @@ func secondProcessRuns(t *testing.T, c splitCluster) {
 	address := harness.FreeAddress(t)
 	second := harness.Start(t, harness.Command{
 		Path: harness.Binary(t, "lockstepd"),
-		Args: c.Layout().Serve(c.victim.Name, "--data", c.copyDisk(t), "--listen", address, "--advertise", address, "--admin-listen", ""),
+		Args: c.Layout().Serve(c.victim.Name, "--data", c.copyDisk(t),
+			"--listen", address, "--advertise", c.victim.Address, "--admin-listen", ""),
 	})
 	c.awaitReport(t, "copied_disk", "a second process on 127.0.0.1 is using a copy of the disk of "+c.victim.Name)
 

@@ -15,49 +15,57 @@ const (
 	// originalProbePause before each attempt.
 	originalProbes     = 3
 	originalProbePause = 500 * time.Millisecond
+	// voterProbePause is how long a moved node waits between probes of the other voters.
+	voterProbePause = time.Second
 	// addressRetryPause is how long the leader waits before retrying a failed address update.
 	addressRetryPause = 5 * time.Second
 )
 
-// checkNotCopy returns ErrOutdated if this node has a new address but another instance is still
-// running at the old one. The check is only needed if the node could reach a quorum without using the
-// stored addresses. In all other cases the members detect and reject the copy.
-func (n *Node) checkNotCopy(raft *raftwire.Raft) error {
+// checkNotCopy returns ErrOutdated if this node has a new address, but another instance is still
+// running at the old one. The copy could otherwise join a member that cannot reach the original.
+func (n *Node) checkNotCopy() error {
 	keeper := n.identity.Load()
-	othersMoved := slices.ContainsFunc(raft.Members(), func(m raftwire.Server) bool {
-		configured := n.cfg.Addresses[m.Node]
-		return m.Node != n.cfg.Node && configured != "" && configured != m.Address
-	})
-	if !keeper.Move().Pending || !othersMoved && len(raft.Voters()) > 1 {
+	self, former := n.cfg.Node, keeper.MovedFrom()
+	if former == "" {
 		return nil
 	}
-	n.deps.Logger.Info("node address changed; checking for an instance at the old address", "old", keeper.Move().From, "new", n.cfg.Address)
+	n.deps.Logger.Info("node address changed; checking for an instance at the old address", "old", former, "new", n.cfg.Address)
 	for range originalProbes {
 		<-n.deps.Clocks.Mono.After(originalProbePause)
-		if n.processAtFormerAddress(n.lifetime) != 0 {
+		found := n.peers.IntroductionsAt(n.lifetime, map[string]string{self: former})[self]
+		if found.GetClusterId() == keeper.ClusterID() && found.GetProcess() != keeper.Process(self) {
 			return keeper.MarkCopy()
 		}
 	}
 	return nil
 }
 
-// processAtFormerAddress probes this node's former address and returns the ID of any other instance
-// running there, or 0.
-func (n *Node) processAtFormerAddress(ctx context.Context) uint64 {
-	keeper, self := n.identity.Load(), n.cfg.Node
-	former := keeper.Move().From
-	if former == "" {
-		return 0
+// awaitMoveConfirmation blocks while the node has moved and must not join. It returns false if ctx is
+// done. It only sends probes, because a peer that accepted a handshake from a copied disk would reject
+// the original from then on.
+func (n *Node) awaitMoveConfirmation(ctx context.Context, raft *raftwire.Raft) bool {
+	keeper := n.identity.Load()
+	if keeper.MovedFrom() == "" {
+		return true
 	}
-	found := n.peers.IntroductionsAt(ctx, map[string]string{self: former})[self]
-	if found.GetClusterId() != keeper.ClusterID() || found.GetProcess() == keeper.Process(self) {
-		return 0
+	others := make(map[string]string)
+	for _, m := range raft.Voters() {
+		if m.Node != n.cfg.Node {
+			others[m.Node] = m.Address
+		}
 	}
-	return found.GetProcess()
+	for !keeper.ConfirmMove(n.peers.IntroductionsAt(ctx, others)) {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-n.deps.Clocks.Mono.After(voterProbePause):
+		}
+	}
+	return true
 }
 
 // storeAddresses applies pending address changes. A member's address is only updated if it responds at
-// the new address and not at the old one. It reports whether all requests were handled.
+// the new address and no other process does at the old one. It reports whether all requests were handled.
 func (n *Node) storeAddresses(ctx context.Context, raft *raftwire.Raft) (done bool) {
 	keeper := n.identity.Load()
 	requested := keeper.RequestedAddresses()
@@ -78,7 +86,8 @@ func (n *Node) storeAddresses(ctx context.Context, raft *raftwire.Raft) (done bo
 	done = true
 	for _, m := range moved {
 		found := atNew[m.Node]
-		verified := atOld[m.Node] == nil && found.GetMovedFrom() == m.Address && found.GetProcess() == keeper.Process(m.Node)
+		isOnlyProcess := atOld[m.Node] == nil || atOld[m.Node].GetProcess() == found.GetProcess()
+		verified := isOnlyProcess && found.GetMovedFrom() == m.Address && found.GetProcess() == keeper.Process(m.Node)
 		m.Address = requested[m.Node]
 		if !verified || raftwire.CheckAddress(m.Address) != nil || raft.Term() != term {
 			done = false

@@ -1,7 +1,7 @@
 package nodes_test
 
 import (
-	"maps"
+	"fmt"
 	"testing"
 	"time"
 
@@ -10,23 +10,11 @@ import (
 
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/splitbrain"
 )
 
-// addressList overrides the member list in the nodes' configuration. An empty list has no effect.
-type addressList map[string]string
-
-func (l addressList) tune(cfg *nodes.Config) {
-	cfg.Addresses = cfg.Members
-	if len(cfg.Members) == 0 {
-		cfg.Addresses = maps.Clone(l)
-	}
-}
-
 // startCopies starts a copy of each node's disk on the host "new-NODE", with updated addresses.
-func (l addressList) startCopies(c *nodestest.Cluster, names ...string) {
+func startCopies(c *nodestest.Cluster, names ...string) {
 	for _, name := range names {
-		l[name] = c.Address("new-" + name)
 		c.Prepare(nodestest.Extra{Host: "new-" + name, Node: name, Disk: c.Store(name).Clone()})
 	}
 	for _, name := range names {
@@ -34,58 +22,111 @@ func (l addressList) startCopies(c *nodestest.Cluster, names ...string) {
 	}
 }
 
-// move is like startCopies, but stops the original nodes first and waits until the cluster has stored
+// moveNodes is like startCopies, but stops the original nodes first and waits until the cluster has stored
 // the new addresses.
-func (l addressList) move(c *nodestest.Cluster, names ...string) {
+func moveNodes(c *nodestest.Cluster, names ...string) {
 	for _, name := range names {
 		c.Crash(name)
 	}
-	l.startCopies(c, names...)
+	startCopies(c, names...)
 	for _, name := range names {
-		c.Await("the new address of "+name, func() bool { return memberOf(c, name).Address == l[name] && c.Node("new-"+name).Ready() == nil })
+		c.Await("the new address of "+name, func() bool {
+			return memberOf(c, name).Address == c.Address("new-"+name) && c.Node("new-"+name).Ready() == nil
+		})
 	}
 }
 
-func TestClusterRecoversAtNewAddresses(t *testing.T) {
-	for name, test := range map[string]struct {
-		founders int
-		grows    bool
-		moved    []string
-	}{
-		"single node":               {founders: 1, moved: []string{"n1"}},
-		"all":                       {founders: 3, moved: []string{"n1", "n2", "n3"}},
-		"majority":                  {founders: 5, moved: []string{"n2", "n3", "n4", "n5"}},
-		"later voter and a replica": {founders: 3, grows: true, moved: []string{"n1", "n2", "n3", "n4", "n5"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			list := addressList{}
-			inCluster(t, nodestest.Config{Nodes: test.founders, Tune: list.tune}, func(t *testing.T, c *nodestest.Cluster) {
-				leader := c.Node(c.Leader())
-				if test.grows {
-					require.NoError(t, leader.Add(t.Context(), "n4", c.Address("n4")))
-					require.NoError(t, leader.AddReplica(t.Context(), "n5", c.Address("n5")))
-					for _, name := range []string{"n4", "n5"} {
-						c.Prepare(nodestest.Extra{Host: name})
-						c.Restart(name)
-					}
+func TestUpToHalfOfVotersMoveWithoutOperator(t *testing.T) {
+	for _, size := range []int{2, 3, 5} {
+		inCluster(t, nodestest.Config{Nodes: size}, func(t *testing.T, c *nodestest.Cluster) {
+			settle(c, 10*time.Second)
+			moveNodes(c, c.Names()[:size/2]...)
+			settle(c, 30*time.Second)
+			assert.Empty(t, c.Node(c.Leader()).SplitBrain())
+		})
+	}
+}
+
+func TestMovedMajorityDoesNotServe(t *testing.T) {
+	for _, test := range []struct{ size, moved int }{{3, 3}, {3, 2}, {5, 3}} {
+		t.Run(fmt.Sprint(test.moved, " of ", test.size), func(t *testing.T) {
+			inCluster(t, nodestest.Config{Nodes: test.size}, func(t *testing.T, c *nodestest.Cluster) {
+				settle(c, 10*time.Second)
+				moved := c.Names()[:test.moved]
+				for _, name := range moved {
+					c.Crash(name)
+				}
+				startCopies(c, moved...)
+				for _, name := range moved { // a restart must not clear the move
+					settle(c, time.Minute)
+					require.Empty(t, c.Leading())
+					require.ErrorContains(t, c.Node("new-"+name).Ready(), "lockstepd recover")
+					c.Crash("new-" + name)
+					c.Restart("new-" + name)
+				}
+				for _, name := range moved {
+					c.Crash("new-" + name)
+					c.Restart(name)
 				}
 				settle(c, 20*time.Second)
-				id := leader.ClusterID()
-				list.move(c, test.moved...)
-				assert.Equal(t, id, c.Node(c.Leader()).ClusterID())
-				settle(c, 30*time.Second)
-				assert.Empty(t, c.Node("new-"+test.moved[0]).SplitBrain())
+				for _, name := range moved {
+					require.NoError(t, c.Node(name).Ready(), "the copies must not invalidate the original disks")
+				}
 			})
 		})
 	}
 }
 
-func TestStaleFilesDoNotUndoSetAddress(t *testing.T) {
-	list := addressList{}
-	inCluster(t, nodestest.Config{Tune: list.tune}, func(t *testing.T, c *nodestest.Cluster) {
+// The nodes advertise new names, but still reach each other at the stored ones.
+func TestRenamedMajorityDoesNotServe(t *testing.T) {
+	renamed := map[string]bool{}
+	rename := func(cfg *nodes.Config) {
+		if renamed[cfg.Node] {
+			cfg.Address, cfg.Members = "new-"+cfg.Address, nil
+		}
+	}
+	inCluster(t, nodestest.Config{Tune: rename}, func(t *testing.T, c *nodestest.Cluster) {
 		settle(c, 10*time.Second)
-		list.move(c, "n1", "n2", "n3")
-		settle(c, 2*time.Second)
+		renamed["n1"], renamed["n2"] = true, true
+		c.Crash("n1")
+		c.Crash("n2")
+		c.Restart("n1")
+		c.Restart("n2")
+		settle(c, time.Minute)
+		require.Empty(t, c.Leading())
+	})
+}
+
+func TestOnlyVoterMovesWithSetAddressOnly(t *testing.T) {
+	inCluster(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
+		c.Leader()
+		c.Crash("n1")
+		startCopies(c, "n1")
+		require.ErrorIs(t, c.AwaitExit("new-n1"), nodes.ErrMoved)
+		c.Restart("n1")
+		require.NoError(t, c.Node(c.Leader()).SetAddress(t.Context(), "n1", c.Address("new-n1"), false /* force */))
+		moveNodes(c, "n1")
+	})
+}
+
+func TestNodeThatMissedSetAddressRestoresQuorum(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		settle(c, 10*time.Second)
+		c.Crash("n1")
+		require.NoError(t, c.Node(c.Leader()).SetAddress(t.Context(), "n1", c.Address("new-n1"), false /* force */))
+		c.Crash("n2")
+		settle(c, 10*time.Second)
+		moveNodes(c, "n1")
+	})
+}
+
+func TestStaleFilesDoNotUndoSetAddress(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		settle(c, 10*time.Second)
+		for _, name := range c.Names() {
+			moveNodes(c, name)
+			settle(c, 2*time.Second)
+		}
 		for _, address := range []string{c.Address("n2"), "planned:1"} {
 			require.NoError(t, c.Node(c.Leader()).SetAddress(t.Context(), "n2", address, false /* force */))
 			for _, host := range []string{"new-n1", "new-n2", "new-n3"} {
@@ -100,12 +141,11 @@ func TestStaleFilesDoNotUndoSetAddress(t *testing.T) {
 }
 
 func TestCopiedClusterRejectedWhileOriginalRuns(t *testing.T) {
-	for _, size := range []int{1, 3} {
-		list := addressList{}
-		inCluster(t, nodestest.Config{Nodes: size, Tune: list.tune}, func(t *testing.T, c *nodestest.Cluster) {
+	for _, size := range []int{2, 3} {
+		inCluster(t, nodestest.Config{Nodes: size}, func(t *testing.T, c *nodestest.Cluster) {
 			settle(c, 10*time.Second)
 			names := c.Names()
-			list.startCopies(c, names...)
+			startCopies(c, names...)
 			settle(c, time.Minute)
 			for _, name := range names {
 				require.NoError(t, c.Node(name).Ready())
@@ -118,21 +158,4 @@ func TestCopiedClusterRejectedWhileOriginalRuns(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestOldNodesReportedAfterMove(t *testing.T) {
-	list := addressList{}
-	inCluster(t, nodestest.Config{Tune: list.tune}, func(_ *testing.T, c *nodestest.Cluster) {
-		settle(c, 10*time.Second)
-		list.move(c, "n1", "n2", "n3")
-		c.Crash("new-n1")
-		c.Restart("new-n1")
-		settle(c, 10*time.Second)
-		c.Restart("n1")
-		c.Restart("n2")
-		c.Await("a report", func() bool {
-			found := c.Node("new-n1").SplitBrain()
-			return len(found) == 1 && found[0].Kind == splitbrain.CopiedDisk
-		})
-	})
 }

@@ -34,8 +34,6 @@ type Config struct {
 	// be the same on all of them. It is used only while the node's log is empty. Such a node
 	// waits for InitCluster, or until a cluster adds it.
 	Members map[string]string
-	// Addresses holds fallback addresses for members that are unreachable at their stored address.
-	Addresses map[string]string
 	// FirstToken is the first fencing token of a new cluster. It must not exceed the first token of
 	// engine.MaxEpoch. If it is 0, it is derived from the wall clock.
 	FirstToken engine.Token
@@ -117,7 +115,6 @@ func (c Config) peers() peers.Config {
 	cfg.Epoch = c.Epoch
 	cfg.Agent = c.Version
 	cfg.Shares = c.Shares
-	cfg.Fallbacks = c.Addresses
 	return cfg
 }
 

@@ -15,6 +15,8 @@ var (
 	ErrStopping = errors.New("nodes: not running")
 	// ErrOutdated is returned by Run if the data directory is a stale copy and must be replaced.
 	ErrOutdated = identity.ErrOutdated
+	// ErrMoved is returned by Run if the only voter advertises an address that its log does not have.
+	ErrMoved = identity.ErrMoved
 
 	// The following errors come from membership safety checks. The request had no effect.
 

@@ -257,7 +257,7 @@ func TestNewMemberRejectsClonedNode(t *testing.T) {
 		original := c.Followers()[0]
 		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))
 		settle(c, time.Second)
-		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, Disk: c.Store(original).Clone()})
+		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, KeepsAddress: true, Disk: c.Store(original).Clone()})
 		c.Prepare(nodestest.Extra{Host: "n4"})
 		c.Restart("n4")
 		c.Await("the new member hears of the others", func() bool { return len(c.Node("n4").Members()) == 4 })
@@ -273,7 +273,7 @@ func TestNewMemberRejectsClonedNode(t *testing.T) {
 func TestDiskCopyCannotReplacePartitionedNode(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, original := c.Leader(), c.Followers()[0]
-		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, Disk: c.Store(original).Clone()})
+		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, KeepsAddress: true, Disk: c.Store(original).Clone()})
 		c.Net().Partition(leader, original)
 		c.Restart("elsewhere")
 		settle(c, 2*time.Second)
@@ -287,7 +287,7 @@ func TestDiskCopyCannotReplacePartitionedNode(t *testing.T) {
 func TestDiskCopyCannotReplaceDisconnectedNode(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		original := c.Followers()[0]
-		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, Disk: c.Store(original).Clone()})
+		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, KeepsAddress: true, Disk: c.Store(original).Clone()})
 		c.Restart("elsewhere")
 		for range 100 {
 			for _, other := range c.Names() {
@@ -306,7 +306,7 @@ func TestClonedNodeIsRejected(t *testing.T) {
 		g := newRawClient(t, c, "holder", c.Leader())
 		token := g.acquire("/held").GetToken()
 		original := c.Followers()[0]
-		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, Disk: c.Store(original).Clone()})
+		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, KeepsAddress: true, Disk: c.Store(original).Clone()})
 		c.Restart("elsewhere")
 		settle(c, 5*time.Second)
 		require.ErrorContains(t, c.Node("elsewhere").Ready(), "is already running at "+c.Address(original))
@@ -322,12 +322,13 @@ func TestCopyCannotReplaceUnmountedDisk(t *testing.T) {
 			inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 				original := c.Followers()[0]
 				own := c.Store(original)
-				c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, Disk: own.Clone()})
+				c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, KeepsAddress: true, Disk: own.Clone()})
 				c.Crash(original)
 				c.Exchange(original, nil)
 				if foreign {
-					c.Prepare(nodestest.Extra{Host: "alone", Node: original, Members: []string{"alone"}})
+					c.Prepare(nodestest.Extra{Host: "alone", Node: original, KeepsAddress: true, Members: []string{"alone"}})
 					c.Restart("alone")
+					c.StartInit("alone")
 					settle(c, 5*time.Second)
 					require.NoError(t, c.Node("alone").Ready())
 					c.Crash("alone")
@@ -353,7 +354,7 @@ func TestMovedDiskIsAcceptedBesideAnEmptyOne(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		moved := c.Followers()[0]
 		c.Crash(moved)
-		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: moved, Disk: c.Store(moved).Clone()})
+		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: moved, KeepsAddress: true, Disk: c.Store(moved).Clone()})
 		c.Exchange(moved, nil)
 		c.Restart(moved)
 		c.Restart("elsewhere")

@@ -417,7 +417,7 @@ func TestMemberMovesWithItsDisk(t *testing.T) {
 		require.ErrorIs(t, leader.SetAddress(t.Context(), "n9", "n9:1", false /* force */), nodes.ErrNoMember)
 		for _, node := range []string{moving, c.Leader()} {
 			host := "copy-of-" + node
-			c.Prepare(nodestest.Extra{Host: host, Node: node, Disk: c.Store(node).Clone()})
+			c.Prepare(nodestest.Extra{Host: host, Node: node, KeepsAddress: true, Disk: c.Store(node).Clone()})
 			c.Restart(host)
 			settle(c, time.Second)
 			gone, cancel := context.WithCancel(t.Context())

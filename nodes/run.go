@@ -120,7 +120,7 @@ func (n *Node) identify(raft *raftwire.Raft) error {
 	}
 	n.identity.Store(keeper)
 	n.peers.Identify(keeper)
-	if err := n.checkNotCopy(raft); err != nil {
+	if err := n.checkNotCopy(); err != nil {
 		return errors.Join(err, raft.Shutdown(context.Background()))
 	}
 	return nil
@@ -158,6 +158,9 @@ func (n *Node) timeout(d time.Duration) (context.Context, context.CancelFunc) {
 // followMembers keeps this node connected to the members of the latest configuration. Before the
 // first configuration exists, it uses Config.Members.
 func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
+	if !n.awaitMoveConfirmation(ctx, raft) {
+		return
+	}
 	pace := poller{node: n, raft: raft, interval: memberCheckInterval, wake: raft.MembersSettled()}
 	var known map[string]string
 	var leftOut string

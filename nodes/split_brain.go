@@ -32,9 +32,6 @@ func (n *Node) compareReplicas(ctx context.Context, raft *raftwire.Raft) {
 				n.compareWith(m.Node)
 			}
 		}
-		if process := n.processAtFormerAddress(ctx); process != 0 {
-			n.splitBrain.SecondProcess(n.cfg.Node, process, n.identity.Load().Move().From)
-		}
 	}
 }
 

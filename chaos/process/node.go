@@ -56,14 +56,18 @@ func (w *Cluster) serveArgs(n *node) []string {
 	var members []string
 	for _, name := range n.members {
 		at := n.place.front
-		if one, err := w.node(name); err == nil && name != n.id {
+		if one, err := w.node(name); err == nil {
 			at = one.place.front
 		}
 		members = append(members, name+"="+at)
 	}
-	// An intruder may borrow another node's configuration and certificate, but has a separate address and disk.
+	advertise := n.place.front
+	if original, err := w.node(n.id); err == nil {
+		advertise = original.place.front
+	}
+	// An intruder may borrow another node's configuration and certificate, but has a separate listener and disk.
 	return w.layout.Serve(n.id, append(localcluster.RedisFlags(n.place.redisBehind, localcluster.Principal),
-		"--listen", n.place.behind, "--advertise", n.place.front, "--admin-listen", n.place.admin,
+		"--listen", n.place.behind, "--advertise", advertise, "--admin-listen", n.place.admin,
 		"--transport", string(w.transportOf(n.number, n.incarnation)),
 		"--data", n.data(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",
 		"--raft-heartbeat-timeout", s.HeartbeatTimeout.String(), "--raft-election-timeout", s.ElectionTimeout().String(),

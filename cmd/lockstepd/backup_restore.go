@@ -196,6 +196,9 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file s
 	if !federated && !f.stopped {
 		return usagef("backup restore: %s; %s", stoppedAdvice, rehearseHint)
 	}
+	if members[s.Node] != "" {
+		members[s.Node] = s.AdvertiseAddress() // the node would not start at any other address
+	}
 	result := restored{Node: s.Node, Directory: s.Data, Backup: h, Ranges: savedRanges(table)}
 	state.Later = auditlog.LastEpoch(s.AuditDirectory())
 	result.Begun, err = offline.Create(s.Data, state, recovery.Config{

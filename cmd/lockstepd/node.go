@@ -171,7 +171,7 @@ func configFor(s *nodeconfig.Settings, directory *disk.Directory) nodes.Config {
 	cfg := nodeConfig(s)
 	cfg.Epoch = directory.Identity().Epoch
 	if hasState(directory.Stores()) {
-		cfg.Members, cfg.Addresses = nil, s.Members // already bootstrapped, so members are only address hints
+		cfg.Members = nil // the log has the members
 	}
 	return cfg
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -44,9 +45,10 @@ func recoverCommand(stdout io.Writer) *cobra.Command {
 	var o recoverOptions
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Recover a cluster from one node after permanent quorum loss",
-		Long: `Rebuild the cluster from this node's data after a majority of disks is permanently lost. Recent
-changes may be lost. If you can still start a majority of the voters, do that instead.
+		Short: "Recover a cluster from one node after quorum loss or a move",
+		Long: `Rebuild the cluster from this node's data after a majority of disks is permanently lost, or after
+a majority of the voters has moved to new addresses. Recent changes may be lost. If you can still
+start a majority of the voters with their own disks and addresses, do that instead.
 
 By default, this is a dry run. Stop every surviving node, do a dry run on each, and choose the
 one with the highest term, breaking ties by log index. Rerun with --accept-loss on that
@@ -92,13 +94,22 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o rec
 			s.Data, have.Identity.Node, have.Identity.Cluster, s.Node, s.Cluster)
 	}
 	others := slices.DeleteFunc(slices.Clone(have.End.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
-	rivals, configured := make(map[string]string), make(map[string]string)
+	address := addressOf(s, have.End.Servers)
+	stored, configured := make(map[string]string), make(map[string]string)
 	for _, m := range others {
-		rivals[m.Node] = m.Address
+		stored[m.Node] = m.Address
 		configured[m.Node] = cmp.Or(s.Members[m.Node], m.Address)
 	}
+	own := livenodes.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()}
+	rivals := stored
+	for _, m := range have.End.Servers {
+		if m.Node == s.Node && m.Address != address {
+			own.HasMoved, rivals = true, configured
+			stored[s.Node] = m.Address // the original may be running there
+		}
+	}
 	run, err := livenodes.Find(ctx, "lockstepd recover", s.Cluster,
-		func() (*certs.Credentials, error) { return credentials(s) }, rivals, configured)
+		func() (*certs.Credentials, error) { return credentials(s) }, stored, configured)
 	if err != nil {
 		return err
 	}
@@ -111,8 +122,7 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o rec
 		have.Engine.Epoch(), prose.Count(counts.Locks, "lock"), prose.Count(counts.Sessions, "session"),
 		prose.Count(counts.Leases, "lease"), prose.Count(counts.Values, "value"), have.Engine.LastToken(),
 		describeMembers(have.End.Servers, run))
-	if err := checkRecoveryNeeded(s.Node, livenodes.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()},
-		others, run); err != nil {
+	if err := checkRecoveryNeeded(s.Node, own, others, run); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, `
@@ -133,7 +143,6 @@ stop the lock holders or wait for the longest TTL. Then run, on this node only:
 	if !federated && !o.stopped {
 		return usagef("recover: %s", stoppedAdvice)
 	}
-	address := addressOf(s, have.End.Servers)
 	begun, old, err := offline.Renew(s.Data, recovery.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: address}, Federation: s.Federation,
 		Others: rivals, Now: time.Now(), KeepLeases: *o.keepLeases, Rand: system.Rand(),
@@ -173,7 +182,11 @@ func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Serv
 				m.Node, run[m.Node].Epoch, node, node)
 		}
 	}
-	if 2*(len(run)+1) > len(others)+1 {
+	if _, isRunning := run[node]; isRunning {
+		return coded(exitcode.Config, "recover: %s is still running at its old address, so this data directory is a copy: "+
+			"to test with real data, use `lockstepd backup restore FILE --rehearse DIR`", node)
+	}
+	if len(others) > 0 && canFormQuorum(append(slices.Collect(maps.Values(run)), own), len(others)+1) {
 		return coded(exitcode.Config,
 			"recover: a majority of the voters is still available: start %s with its data directory to avoid data loss; "+
 				"once the cluster has a quorum, replace the lost disks: `lockstep members replace --help`", node)
@@ -190,6 +203,18 @@ func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Serv
 		}
 	}
 	return nil
+}
+
+// canFormQuorum reports whether the available voters can elect a leader. Those that have moved only
+// join if at least half of all voters have not.
+func canFormQuorum(available []livenodes.Node, totalVoters int) bool {
+	unmoved := 0
+	for _, n := range available {
+		if !n.HasMoved {
+			unmoved++
+		}
+	}
+	return 2*len(available) > totalVoters && 2*unmoved >= totalVoters
 }
 
 // addressOf returns the node's advertised address. If that is a wildcard, it uses the address recorded

@@ -101,6 +101,8 @@ type Keeper struct {
 	ahead *newerConfig
 	// expelled holds the reason given by peers if they no longer consider this node a member.
 	expelled string
+	// isMoveUnconfirmed is set while a node that has moved must not join. See address.go.
+	isMoveUnconfirmed bool
 	// ready is set once the node has joined its cluster.
 	ready bool
 	// waits is the reason the node has not joined yet.
@@ -115,7 +117,7 @@ type Keeper struct {
 }
 
 // Open reads the disk's identity, or creates one. Raft must be running, but must not be connected
-// to other nodes yet. It fails with ErrOutdated, or if the stored identity is damaged or missing.
+// to other nodes yet. It fails with ErrOutdated or ErrMoved, or if the stored identity is damaged or missing.
 func Open(cfg Config, deps Deps) (*Keeper, error) {
 	k := &Keeper{
 		cfg: cfg, deps: deps, process: deps.Rand.Uint64() | 1, // avoid 0, which means "no process"
@@ -143,7 +145,9 @@ func Open(cfg Config, deps Deps) (*Keeper, error) {
 		k.record.Start++
 	}
 	k.record.Silent = true
-	k.beginMove()
+	if err := k.beginMove(); err != nil {
+		return nil, err
+	}
 	save(deps.Raft, recordKey, k.record)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -207,8 +211,8 @@ func (k *Keeper) Introduce(node string) *lockstepv1.Introduction {
 		Members: k.members(), LastTerm: k.deps.Raft.LastTerm(), LastIndex: k.deps.Raft.LastIndex(),
 		Memory: k.memories[node].message(), Alone: k.alone(), Epoch: k.epoch(), Unsettled: !k.settled(),
 	}
-	if k.record.Move.Pending {
-		intro.MovedFrom, intro.MovedTo = k.record.Move.From, k.cfg.Address
+	if k.record.MovedFrom != "" {
+		intro.MovedFrom, intro.MovedTo = k.record.MovedFrom, k.cfg.Address
 	}
 	return intro
 }
@@ -253,6 +257,9 @@ func (k *Keeper) returned() *lockstepv1.Problem {
 		return problem("%s", k.record.Outdated)
 	}
 	accepted := k.accepted()
+	if !k.confirmMove(accepted) {
+		return k.unconfirmedMove()
+	}
 	silent, enough := k.silent(k.roster(), accepted)
 	// A peer may have a newer configuration. Require a majority in both its configuration and ours, so
 	// that a peer cannot shorten the wait by reporting fewer voters.
@@ -293,7 +300,7 @@ func (k *Keeper) Proceed() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.rebuilt()
-	k.advanceMove()
+	k.finishMove()
 	switch { // the reason for waiting is already recorded, so the results are ignored
 	case k.ready:
 	case !k.haltAt.IsZero() && !k.deps.Clock.Now().Before(k.haltAt):

@@ -42,7 +42,8 @@ type record struct {
 	Outdated string `json:"outdated,omitempty"`
 	// Address is the address that the node advertised at its last start.
 	Address string `json:"address,omitempty"`
-	Move    Move   `json:"move,omitzero"`
+	// MovedFrom is the address in the log, while the node is asking to change it to Address.
+	MovedFrom string `json:"moved_from,omitempty"`
 }
 
 type member struct {

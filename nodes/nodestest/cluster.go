@@ -106,6 +106,8 @@ type Cluster struct {
 type member struct {
 	// name is the name of the host. id is the node ID that the process uses.
 	name, id string
+	// keepsAddress is Extra.KeepsAddress.
+	keepsAddress bool
 	// list names the hosts in the node's initial member list.
 	list  []string
 	host  *simnet.Host
@@ -241,6 +243,8 @@ func (c *Cluster) Restart(name string) {
 type Extra struct {
 	// Host is the host name. Node is the node ID, which defaults to Host.
 	Host, Node string
+	// KeepsAddress makes the node advertise the address of the host named Node, as an unedited clone does.
+	KeepsAddress bool
 	// Disk is the node's disk. nil means an empty one.
 	Disk *memstore.Store
 	// Members is the initial member list, including this node's host. If it is empty, the node waits to
@@ -259,7 +263,7 @@ func (c *Cluster) Prepare(e Extra) {
 		m = &member{name: e.Host, id: e.Node, host: c.addHost(e.Host, simnet.AsNode(e.Node))}
 		c.nodes[e.Host] = m
 	}
-	m.store, m.list = e.Disk, e.Members
+	m.store, m.list, m.keepsAddress = e.Disk, e.Members, e.KeepsAddress
 }
 
 // Certify gives a node a new certificate, which it uses for new connections.
@@ -291,6 +295,10 @@ func (c *Cluster) config(name string) nodes.Config {
 	cfg.Members = make(map[string]string)
 	for _, host := range m.list {
 		cfg.Members[c.nodes[host].id] = c.Address(host)
+	}
+	if m.keepsAddress {
+		cfg.Address = c.Address(m.id)
+		cfg.Members[m.id] = cfg.Address
 	}
 	if c.cfg.Tune != nil {
 		c.cfg.Tune(&cfg)

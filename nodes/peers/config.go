@@ -23,9 +23,6 @@ type Config struct {
 	Epoch uint64
 	// Agent is the optional binary name and version, which peers include in their logs.
 	Agent string
-	// Fallbacks maps node IDs to alternative addresses, which are tried if the address from SetMembers
-	// is unreachable.
-	Fallbacks map[string]string
 	// DialGrace is how long the node with the higher ID waits for the other node to connect before
 	// it dials.
 	DialGrace time.Duration

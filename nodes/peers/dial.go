@@ -17,7 +17,7 @@ func (l *link) run(ctx context.Context) {
 	pause := time.Duration(0)
 	for ctx.Err() == nil {
 		if conn := l.current(); conn != nil {
-			pause, l.fallback = 0, ""
+			pause = 0
 			l.watch(ctx, conn)
 			continue
 		}
@@ -86,23 +86,17 @@ func (l *link) wait(ctx context.Context, d time.Duration) bool {
 }
 
 // dial makes one connection attempt. If expiring is not nil, dial is renewing that connection, and
-// only replaces it if the new connection expires later. The fallback address is only tried immediately
-// after a failure to reach the stored address.
+// only replaces it if the new connection expires later.
 func (l *link) dial(ctx context.Context, expiring transport.Conn) error {
 	l.m.counts.dials.Add(1)
 	if l.m.cfg.Node > l.node {
 		testprobe.Reached(testprobe.PeersDialedTheLower)
 	}
 	l.mu.Lock()
-	stored := l.address
+	address := l.address
 	l.mu.Unlock()
-	address := cmp.Or(l.fallback, stored)
-	l.fallback = ""
 	conn, err := l.connect(ctx, address)
 	if err != nil {
-		if address == stored {
-			l.fallback = l.m.cfg.Fallbacks[l.node]
-		}
 		l.m.counts.dialFailures.Add(1)
 		return err
 	}
@@ -110,12 +104,12 @@ func (l *link) dial(ctx context.Context, expiring transport.Conn) error {
 		conn.Close("the certificate has not been renewed yet")
 		return nil
 	}
-	return l.establish(ctx, conn, address, address != stored)
+	return l.establish(ctx, conn, address)
 }
 
 // establish exchanges introductions on an outgoing connection and adopts it. It closes conn on failure.
-func (l *link) establish(ctx context.Context, conn transport.Conn, address string, atFallback bool) error {
-	if err := l.introduce(ctx, conn, atFallback); err != nil {
+func (l *link) establish(ctx context.Context, conn transport.Conn, address string) error {
+	if err := l.introduce(ctx, conn); err != nil {
 		conn.Close("rejected")
 		l.m.counts.dialFailures.Add(1)
 		return err

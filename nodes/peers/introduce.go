@@ -19,7 +19,7 @@ const introductions = transport.PurposeHeartbeat
 
 // introduce exchanges introductions on an outgoing connection. Both nodes must accept before the
 // connection is used for anything else.
-func (l *link) introduce(ctx context.Context, conn transport.Conn, atFallback bool) error {
+func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 	welcome, err := l.m.exchange(ctx, conn, l.node, l.m.identity.Introduce(l.node))
 	if err != nil {
 		return err
@@ -31,11 +31,6 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn, atFallback bo
 		}
 		l.m.identity.Rejected(rejected)
 		return &RejectedError{Node: l.node, Problem: rejected}
-	}
-	if atFallback { // the process at a fallback address could be running on a copied disk
-		if other := l.checkDuplicate(ctx, conn.Peer(), intro); other != nil {
-			return &RejectedError{Node: l.node, Problem: other}
-		}
 	}
 	l.m.consult(ctx, l.node, intro)
 	own := l.m.identity.Admit(l.node, intro)

@@ -18,8 +18,6 @@ import (
 type link struct {
 	m    *Manager
 	node string
-	// fallback, if set, overrides the address for the next dial. It is only accessed by run.
-	fallback string
 
 	mu      sync.Mutex
 	address string

@@ -56,5 +56,5 @@ func (l *link) switchToTCP(stalled context.Context) {
 		return
 	}
 	l.m.counts.dials.Add(1)
-	_ = l.establish(l.m.lifetime, conn, address, false /* atFallback */) // on failure, run redials after the idle timeout
+	_ = l.establish(l.m.lifetime, conn, address) // on failure, run redials after the idle timeout
 }

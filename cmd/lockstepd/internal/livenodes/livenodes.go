@@ -27,6 +27,8 @@ const timeout = 5 * time.Second
 type Node struct {
 	// Term and Index identify the node's last log entry. Both are 0 if it did not report them.
 	Term, Index, Epoch uint64
+	// HasMoved is set if the node advertises an address that its log does not have.
+	HasMoved bool
 	// Rejects is the error message if the node rejected the query.
 	Rejects string
 }
@@ -70,7 +72,9 @@ func ask(ctx context.Context, network transport.Network, hello *lockstepv1.Hello
 			if found, runs := call(ctx, network, hello, to.node, to.address); runs {
 				mu.Lock()
 				defer mu.Unlock()
-				run[to.node] = found
+				if known, isKnown := run[to.node]; !isKnown || known.HasMoved { // prefer the original to a copy
+					run[to.node] = found
+				}
 			}
 		})
 	}
@@ -99,5 +103,6 @@ func call(ctx context.Context, network transport.Network, from *lockstepv1.Hello
 	said := welcome.GetIntroduction()
 	return Node{
 		Term: said.GetLastTerm(), Index: said.GetLastIndex(), Epoch: welcome.GetEpoch(), Rejects: welcome.GetProblem().GetDetail(),
+		HasMoved: said.GetMovedFrom() != "",
 	}, welcome.GetCluster() == from.GetCluster() && welcome.GetClusterId() != ""
 }
