@@ -72,6 +72,9 @@ type Intruder struct {
 	// CopyOf is the node to impersonate. The intruder uses that node's name and a copy of its current
 	// disk. If CopyOf is empty, the intruder is a new node with an empty disk.
 	CopyOf string
+	// Site, if set, maps the nodes that were copied together to their intruders. These advertise their own
+	// addresses, list each other, and cannot reach the original nodes. This requires CanRestore.
+	Site map[string]string
 	// If Restored is set, the intruder's disk is initialized by repeating the last Restore with Members,
 	// which creates a competing epoch. This requires CanRestore.
 	Restored bool

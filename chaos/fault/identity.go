@@ -43,6 +43,13 @@ var identityKinds = []Kind{
 		begin: clonedDisk,
 	},
 	{
+		Name: "copied-cluster", Family: disk, Needs: CanIntrude | CanRestore, MinDuration: 8 * time.Second,
+		Tests: movedCopiesWait,
+		Does:  "copies of up to three voters' disks start at new addresses, in a site that cannot reach the originals",
+		Heals: "the copies are removed",
+		begin: copiedCluster,
+	},
+	{
 		Name: "rolled-back-disk", Family: disk, Needs: CanExchange | CanCrash, MinDuration: 2 * time.Second, when: severalVoters,
 		Tests: copiesDoNotVote, Often: true,
 		Does:  "a node is started with an old copy of its disk, while no other fault affects a node",
@@ -218,6 +225,21 @@ func clonedDisk(in *Injection, v values) error {
 	}
 	in.whenCopyDetectable(one, func() { in.impersonate(Intruder{CopyOf: one}) })
 	return nil
+}
+
+func copiedCluster(in *Injection, _ values) error {
+	originals := in.some(in.sound(), len(intruders))
+	if len(originals) == 0 {
+		return errNoVictim
+	}
+	_, err := in.intrude(len(originals), func(name string, all []string) Intruder {
+		site := make(map[string]string)
+		for i, original := range originals {
+			site[original] = all[i]
+		}
+		return Intruder{Name: name, CopyOf: originals[slices.Index(all, name)], Site: site}
+	})
+	return err
 }
 
 // impersonate starts an intruder under a node's name. The intruder is killed before any other fault

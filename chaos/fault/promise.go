@@ -50,6 +50,7 @@ var (
 	copiesDoNotVote   = Promise{18, "single-history", "A node with a wiped or stale disk does not vote, and neither does a second process " +
 		"on a cloned disk."}
 	noNewCluster      = Promise{18, "single-history", "Only an operator creates a cluster."}
+	movedCopiesWait   = Promise{18, "single-history", "Copies of a majority of the disks do not serve at new addresses."}
 	changeIsCommitted = Promise{18, "protocol-rules", "A membership change is committed before the request succeeds."}
 	noTokenRepeats    = Promise{20, "fencing", "A restore never reuses a token."}
 	oneRestoreServes  = Promise{20, "single-history", "If several nodes are restored separately, at most one of them ever serves."}

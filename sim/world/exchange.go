@@ -95,6 +95,7 @@ func (w *World) Intrude(s fault.Intruder) error {
 	}
 	n.id = s.Name
 	n.members = s.Members
+	w.moveToSite(n, s.Site)
 	n.needsInit = s.CopyOf == "" && len(s.Members) > 0
 	n.stolenKey = s.Lies
 	holds, contents := history.HoldsNothing, disk.Contents{}
@@ -123,6 +124,21 @@ func (w *World) Intrude(s fault.Intruder) error {
 	n.insert(contents, holds)
 	n.start()
 	return nil
+}
+
+// moveToSite partitions an intruder from all nodes, or reconnects it if site is nil. The caller holds world.mu.
+func (w *World) moveToSite(intruder *node, site map[string]string) {
+	intruder.site = site
+	setLink := simnet.Links.Cut
+	if site == nil {
+		setLink = simnet.Links.Join
+	}
+	for _, n := range w.nodes {
+		for _, links := range []simnet.Links{w.net.tcp, w.net.udp} {
+			setLink(links, intruder.name, n.name)
+			setLink(links, n.name, intruder.name)
+		}
+	}
 }
 
 // ownCluster reports whether an intruder's initial members are all intruders, in which case they may

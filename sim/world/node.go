@@ -31,6 +31,8 @@ type node struct {
 	// id is the node ID, and members is the initial cluster membership.
 	id      string
 	members []string
+	// site is fault.Intruder.Site.
+	site map[string]string
 	// needsInit is set while the operator is asking this node to create a cluster. It is guarded by world.mu.
 	needsInit bool
 	// intruder is set for nodes outside the cluster. stolenKey is set if an attacker is using the node's key.
@@ -181,7 +183,10 @@ func (n *node) build(
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
 	cfg.Node, cfg.Members = n.id, w.addresses(n.members)
-	if len(n.members) == 0 {
+	for id, machine := range n.site {
+		cfg.Members[id] = w.address(machine)
+	}
+	if len(cfg.Members) == 0 {
 		cfg.Address = w.address(n.id) // a clone advertises the original node's address
 	}
 	seen := &applied{node: n, gate: g}
