@@ -1,21 +1,25 @@
 ------------------------------ MODULE Formation ------------------------------
 (***************************************************************************)
-(* Shows that nodes bootstrap a single cluster that does not split when    *)
-(* disks are lost, replaced, cloned or rolled back.                        *)
+(* Shows that only an operator creates a cluster, and that it does not     *)
+(* split when disks are lost, replaced, cloned or rolled back.             *)
 (*                                                                         *)
 (* All disks exist in the initial state. A replacement is a different disk *)
 (* for the same node, while a clone or restored copy is a different disk   *)
 (* with the same ID. Processes can crash at any step and have stale        *)
 (* information about each other. Member lists can overlap and change.      *)
 (*                                                                         *)
-(* Bootstrap: after contacting every listed member, a node writes a        *)
-(* charter that lists all their disks. It joins the cluster once every     *)
-(* member has the same charter.                                            *)
+(* Creation: on an operator's request, a node that has found every listed  *)
+(* member empty writes a charter that lists all their disks. The others    *)
+(* copy it. A node joins the cluster once every member has the same        *)
+(* charter.                                                                *)
 (*                                                                         *)
 (* Restart: a process queries the voters before starting Raft. It abstains *)
 (* in the highest term they report, and neither grants nor requests votes  *)
 (* for logs that are behind theirs. This keeps the cluster safe if its     *)
 (* disk has lost votes or entries.                                         *)
+(*                                                                         *)
+(* Move: a process at an address that the log does not have also needs     *)
+(* responses from half of the voters at their stored addresses.            *)
 (*                                                                         *)
 (* Replacement: the leader demotes the node, admits an empty disk after    *)
 (* that change commits, and promotes the node once it has caught up.       *)
@@ -23,15 +27,19 @@
 (* Raft is simplified: elections are atomic, and a single entry represents *)
 (* all of a term's entries other than membership changes.                  *)
 (*                                                                         *)
-(* Assumptions: only a minority of disks are copied, and a process whose   *)
-(* disk ID is in use elsewhere reaches all other voters before starting.   *)
+(* Assumptions: only a minority of disks are copied under their old        *)
+(* addresses, and a process whose disk ID is in use elsewhere reaches all  *)
+(* other voters before starting.                                           *)
 (* The implementation waits for them and for the newest log, but           *)
 (* eventually times out so that two of three nodes can make progress.      *)
+(* Any number of disks can be copied to new addresses, but a copy that     *)
+(* reaches any original node also reaches its own original. Without that,  *)
+(* copies of two nodes could each pair up with the other original.         *)
 (*                                                                         *)
-(* Not modeled: time, failed elections, snapshots, address changes,        *)
-(* single-node clusters and clusters that predate disk IDs. Real nodes     *)
-(* also track each other's progress and halt on a stale disk, but the      *)
-(* invariants do not rely on that.                                         *)
+(* Not modeled: time, failed elections, snapshots, storing a new address,  *)
+(* recovery and single-node clusters. Real nodes also track each other's   *)
+(* progress and halt on a stale disk, but the invariants do not rely on    *)
+(* that.                                                                   *)
 (*                                                                         *)
 (* Code: nodes/identity, nodes/group/raftwire (members.go, voters.go),     *)
 (* nodes (members.go, members_reconcile.go).                               *)
@@ -43,6 +51,7 @@ CONSTANTS
     Lists,   \* possible initial member lists; {} means joining an existing cluster
     Formed,  \* whether the first disks form a cluster from the start
     Copies,  \* whether disks are copied
+    Moved,   \* the disks that run at an address that the log does not have
     Starts,  \* by disk: the maximum number of process starts
     MaxTerm, MaxLog, Mutant
 
@@ -51,9 +60,10 @@ VARIABLES
     process, \* the state of each disk's process
     led,     \* all leaders so far
     kept,    \* the committed log
+    requested, \* the charters that an operator has asked for
     misled   \* disks whose vote or acknowledgment counted although another disk had replaced them
 
-vars == << disk, process, led, kept, misled >>
+vars == << disk, process, led, kept, misled, requested >>
 
 Disks == DOMAIN Node
 First == {d \in Disks : Node[d] = d}
@@ -83,6 +93,7 @@ Init ==
     /\ led = IF Formed THEN {[disk |-> 2, number |-> Number(2, 1), charter |-> FirstCharter, term |-> 1]} ELSE {}
     /\ kept = IF Formed THEN FirstLog(FirstCharter) ELSE << >>
     /\ misled = {}
+    /\ requested = IF Formed THEN {FirstCharter} ELSE {}
 
 ----------------------------------------------------------------------------
 (* Logs and members *)
@@ -129,7 +140,8 @@ Rejects(e, d) ==
                /\ Behind(d, e) /\ Node[d] \in DOMAIN Latest(e)
                /\ Latest(e)[Node[d]].disk \notin {disk[d].id, Unknown}
 
-Statement(d) == [node |-> Node[d], id |-> disk[d].id, charter |-> disk[d].charter, belongs |-> disk[d].belongs]
+Statement(d) == [node |-> Node[d], id |-> disk[d].id, charter |-> disk[d].charter, belongs |-> disk[d].belongs,
+                 moved |-> d \in Moved]
 Heard(d, e) == {s \in process[d].heard : s.node # Node[e]} \cup {Statement(e)}
 
 \* A process starts after the previous one has crashed. A charter takes precedence over the
@@ -145,7 +157,7 @@ Start(d, L) ==
        /\ disk' = [disk EXCEPT ![d].starts = @ + 1, ![d].charter = charter,
               ![d].answered = IF Mutant = "answersInMemory" THEN [id \in Disks |-> 0] ELSE @]
        /\ process' = [process EXCEPT ![d] = [Stopped EXCEPT !.state = state, !.list = list]]
-       /\ UNCHANGED << led, kept, misled >>
+       /\ UNCHANGED << led, kept, misled, requested >>
 
 ----------------------------------------------------------------------------
 (* Formation *)
@@ -158,7 +170,7 @@ Hear(d, e) ==
        /\ IF disk[e].charter = << >> THEN process[e].list = L /\ disk[d].charter = << >>
           ELSE DOMAIN disk[e].charter = L
        /\ process' = [process EXCEPT ![d].heard = Heard(d, e)]
-       /\ UNCHANGED << disk, led, kept, misled >>
+       /\ UNCHANGED << disk, led, kept, misled, requested >>
 
 All(d, statements) == {s.node : s \in statements} = process[d].list \ {Node[d]}
 Stated(d) == [n \in process[d].list |->
@@ -174,6 +186,17 @@ WriteCharter(d) ==
     /\ process' = [process EXCEPT ![d].heard = {s \in @ : s.charter # << >>}]
     /\ UNCHANGED << led, kept, misled >>
 
+\* An operator runs `lockstep init`, which may happen at any time and on any number of nodes.
+InitCluster(d) ==
+    /\ WriteCharter(d)
+    /\ requested' = requested \cup {Stated(d)}
+
+\* Without an operator, d only writes a charter that another member has.
+CopyCharter(d) ==
+    /\ (\E s \in process[d].heard : s.charter # << >>) \/ Mutant = "withoutOperator"
+    /\ WriteCharter(d)
+    /\ UNCHANGED requested
+
 \* Confirmation from one established member is enough, because it has checked all the others. Some
 \* of them may have failed since.
 Found(d) ==
@@ -184,7 +207,7 @@ Found(d) ==
           \/ Mutant = "majority" /\ 2 * (1 + Cardinality(same)) > Cardinality(process[d].list)
        /\ disk' = [disk EXCEPT ![d].belongs = TRUE, ![d].log = FirstLog(disk[d].charter)]
        /\ process' = [process EXCEPT ![d].heard = {}, ![d].list = {}]
-       /\ UNCHANGED << led, kept, misled >>
+       /\ UNCHANGED << led, kept, misled, requested >>
 
 \* An empty disk joins a cluster that has committed a change which admits it.
 Join(d, e) ==
@@ -193,7 +216,7 @@ Join(d, e) ==
     /\ Prefix(disk[e].log, kept) \/ Mutant = "uncommitted"
     /\ disk' = [disk EXCEPT ![d].belongs = TRUE, ![d].charter = disk[e].charter]
     /\ process' = [process EXCEPT ![d].heard = {}, ![d].list = {}]
-    /\ UNCHANGED << led, kept, misled >>
+    /\ UNCHANGED << led, kept, misled, requested >>
 
 ----------------------------------------------------------------------------
 (* Restart *)
@@ -203,9 +226,13 @@ Join(d, e) ==
 Copied(d) == \E e \in Disks \ {d} : disk[e].id = disk[d].id /\ Up(e)
 HeardAll(d, e) == \A n \in Voters(Members(kept)) \ {Node[d]} :
     \E s \in Heard(d, e) : s.node = n /\ s.id = Members(kept)[n].disk
+MoveConfirmed(d, e) ==
+    LET unmoved == {s.node : s \in {t \in Heard(d, e) : ~t.moved}}
+    IN 2 * Cardinality(unmoved \cap Voters(Latest(d))) >= Cardinality(Voters(Latest(d)))
 Enough(d, e) ==
     \/ /\ disk[d].log = << >> \/ Majority({Node[d]} \cup {s.node : s \in Heard(d, e)}, IF Behind(d, e) THEN Latest(e) ELSE Latest(d))
-       /\ Copied(d) /\ Mutant # "firstAnswers" => HeardAll(d, e)
+       /\ Copied(d) /\ d \notin Moved /\ Mutant # "firstAnswers" => HeardAll(d, e)
+       /\ d \in Moved /\ Mutant # "unconfirmedMove" => MoveConfirmed(d, e)
     \/ Mutant = "leaderSuffices" /\ Leads(e)
 
 \* e responds to d, which starts Raft once enough voters have responded.
@@ -216,13 +243,14 @@ Return(d, e) ==
     IN /\ Asks(d) /\ disk[d].belongs
        /\ Up(e) /\ Node[e] # Node[d]
        /\ ~Rejects(e, d) /\ ~Rejects(d, e)
+       /\ d \in Moved /\ e \notin Moved => ~Copied(d) \* d would find its original, and halt
        /\ Statement(e) \notin process[d].heard
        /\ disk' = [disk EXCEPT ![e].answered[disk[d].id] = Number(d, disk[d].starts),
               ![d].term = term, ![d].voted = IF Mutant = "votesAgain" THEN @ ELSE term]
        /\ process' = [process EXCEPT ![d] = [state |-> IF enough THEN "runs" ELSE "asks", list |-> {},
               heard |-> IF enough THEN {} ELSE Heard(d, e),
               newest |-> IF Before(End(disk[d].log), newest) /\ Mutant # "votesForTheOld" THEN newest ELSE Nowhere]]
-       /\ UNCHANGED << led, kept, misled >>
+       /\ UNCHANGED << led, kept, misled, requested >>
 
 ----------------------------------------------------------------------------
 (* Raft *)
@@ -253,12 +281,12 @@ Elect(c, Q) ==
                                 ELSE [disk[d] EXCEPT !.term = Term(c, Q), !.voted = Term(c, Q)]]
     /\ led' = led \cup {[disk |-> c, number |-> Number(c, disk[c].starts), charter |-> disk[c].charter, term |-> Term(c, Q)]}
     /\ misled' = misled \cup {q \in Q : Misplaced(Latest(c), q)}
-    /\ UNCHANGED << process, kept >>
+    /\ UNCHANGED << process, kept, requested >>
 
 Write(l, members) ==
     /\ Leads(l) /\ Len(disk[l].log) < MaxLog
     /\ disk' = [disk EXCEPT ![l].log = Append(@, [term |-> disk[l].term, members |-> members])]
-    /\ UNCHANGED << process, led, kept, misled >>
+    /\ UNCHANGED << process, led, kept, misled, requested >>
 
 \* The first entry of a term represents all its other entries.
 Propose(l) == End(disk[l].log).term < disk[l].term /\ Write(l, Latest(l))
@@ -274,7 +302,7 @@ Replicate(l, q, end) ==
        /\ process' = [process EXCEPT ![q].newest = IF Before(End(log), @) THEN @ ELSE Nowhere]
        /\ kept' = IF commits THEN log ELSE kept
        /\ misled' = misled \cup {d \in {q} : commits /\ Latest(l)[Node[d]].votes /\ Misplaced(Latest(l), d)}
-       /\ UNCHANGED led
+       /\ UNCHANGED << led, requested >>
 
 ----------------------------------------------------------------------------
 (* Replacement *)
@@ -308,20 +336,28 @@ Promote(l, d) ==
     /\ Change(l, Node[d], [disk |-> disk[d].id, votes |-> TRUE])
 
 \* A copy has the current contents of the disk, or those from before the disk belonged to
-\* the cluster.
+\* the cluster. Only a disk with a log can have moved.
 Twins == {d \in Disks : disk[d].id # d}
 Copy(d, e) ==
     /\ Copies /\ Node[d] = Node[e]
     /\ Up(d) /\ disk[e] = New(e)
-    /\ 2 * Cardinality({Node[c] : c \in Twins} \cup {Node[d]}) < Cardinality(First)
+    /\ 2 * Cardinality({Node[c] : c \in (Twins \cup {e}) \ Moved}) < Cardinality(First)
     /\ \E content \in {disk[d], New(d), [New(d) EXCEPT !.charter = disk[d].charter]} :
-           disk' = [disk EXCEPT ![e] = content]
-    /\ UNCHANGED << process, led, kept, misled >>
+           /\ e \in Moved => content = disk[d]
+           /\ disk' = [disk EXCEPT ![e] = content]
+    /\ UNCHANGED << process, led, kept, misled, requested >>
+
+\* A node is stopped so that a copy of its disk, which may be stale, can run at a new address.
+Stop(d) ==
+    /\ Up(d) /\ d \notin Moved /\ disk[d].id \in {disk[e].id : e \in Moved}
+    /\ process' = [process EXCEPT ![d] = Stopped]
+    /\ UNCHANGED << disk, led, kept, misled, requested >>
 
 Next ==
     \/ \E d \in Disks : \E L \in Lists : Start(d, L)
     \/ \E d, e \in Disks : Hear(d, e)
-    \/ \E d \in Disks : WriteCharter(d)
+    \/ \E d \in Disks : InitCluster(d)
+    \/ \E d \in Disks : CopyCharter(d)
     \/ \E d \in Disks : Found(d)
     \/ \E d, e \in Disks : Join(d, e)
     \/ \E d, e \in Disks : Return(d, e)
@@ -333,6 +369,7 @@ Next ==
     \/ \E l, d \in Disks : NameDisk(l, d)
     \/ \E l, d \in Disks : Promote(l, d)
     \/ \E d, e \in Disks : Copy(d, e)
+    \/ \E d \in Disks : Stop(d)
 
 Spec == Init /\ [][Next]_vars
 
@@ -346,6 +383,7 @@ Node12312 == <<1, 2, 3, 1, 2>>
 Node1234 == <<1, 2, 3, 4>>
 Starts111 == <<1, 1, 1>>
 Starts1111 == <<1, 1, 1, 1>>
+Starts11122 == <<1, 1, 1, 2, 2>>
 Starts1112 == <<1, 1, 1, 2>>
 Starts1121 == <<1, 1, 2, 1>>
 Starts1212 == <<1, 2, 1, 2>>
@@ -355,6 +393,9 @@ Starts22222 == <<2, 2, 2, 2, 2>>
 
 ----------------------------------------------------------------------------
 (* Invariants *)
+
+\* Every cluster consists of exactly the disks that an operator's request covered.
+CreatedByOperator == \A d \in Disks : disk[d].belongs => \E c \in requested : Same(c, disk[d].charter)
 
 \* Two different running clusters have no disk in common.
 FormedOf(d) == {disk[d].charter[n] : n \in DOMAIN disk[d].charter}
