@@ -174,7 +174,14 @@ func (b internalAPI) Send(ctx context.Context, op string, changes bool, frame *l
 	q := newQuery(op, "")
 	q.changes = changes
 	q.frame.Body = frame.GetBody()
-	return ask(ctx, b.cluster.links[0], q, wholeFrame)
+	response, err := ask(ctx, b.cluster.links[0], q, wholeFrame)
+	// A rejected retry does not show what happened to an attempt whose response was lost.
+	if e, failed := errors.AsType[*Error](err); failed && changes && q.link != nil && q.wasInDoubt() && !errors.Is(e, ErrOutcomeUnknown) {
+		inDoubt := *e
+		inDoubt.Cause = joined(ErrOutcomeUnknown, e.Cause)
+		return nil, &inDoubt
+	}
+	return response, err
 }
 
 func (b internalAPI) Write(

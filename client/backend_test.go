@@ -22,7 +22,7 @@ func TestLostMembershipChange(t *testing.T) {
 			if f.GetChangeMember() != nil {
 				asked.Add(1)
 			}
-			return true
+			return asked.Load() > 0
 		})
 		_, err := admin.New(c).AddMember(t.Context(), "n4", "n4:1")
 		require.ErrorIs(t, err, client.ErrUnavailable)

@@ -157,6 +157,9 @@ const (
 	ReasonMembership Reason = "the membership change was rejected"
 	// ReasonClusterExists means that a cluster cannot be created because a node already has its data.
 	ReasonClusterExists Reason = "the cluster already exists"
+	// ReasonMembershipChanged means that a membership change conflicted with another one. If the error
+	// also matches [ErrOutcomeUnknown], an earlier attempt may have taken effect.
+	ReasonMembershipChanged Reason = "conflicting membership change"
 	// ReasonMoved means that the path belongs to another cluster, given by Error.OwningCluster. See Client.For.
 	ReasonMoved Reason = "the path has moved"
 	// ReasonCrossShard means that the request spans clusters or slots, or would wait indefinitely while

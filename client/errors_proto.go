@@ -76,6 +76,8 @@ func classify(p *lockstepv1.Problem) (action, error) {
 		return fail(ErrNotPermitted, "")
 	case lockstepv1.Code_CODE_MEMBERSHIP:
 		return fail(ErrInvalid, ReasonMembership)
+	case lockstepv1.Code_CODE_MEMBERSHIP_CHANGED:
+		return fail(ErrInvalid, ReasonMembershipChanged)
 	case lockstepv1.Code_CODE_NO_MEMBER:
 		return actionRetry, cause
 	case lockstepv1.Code_CODE_UNSPECIFIED:

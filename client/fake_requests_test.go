@@ -24,6 +24,10 @@ func (o *fakeStream) request(node string, f *lockstepv1.ClientFrame) {
 		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Status{Status: status}})
 		return
 	}
+	if f.GetListMembers() != nil && (s.intercept == nil || !s.intercept(f)) {
+		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_MemberList{MemberList: &lockstepv1.MemberList{}}})
+		return
+	}
 	if s.misleading != nil && node == s.removed {
 		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.misleading}})
 		return

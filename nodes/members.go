@@ -87,10 +87,17 @@ func (n *Node) Demote(ctx context.Context, node string) error {
 // Replace lets a member rejoin with a new disk after the old one was lost, wiped or rolled back. The
 // member cannot vote until it has caught up.
 func (n *Node) Replace(ctx context.Context, node string) error {
+	return n.replaceDisk(ctx, node, "" /* any disk */)
+}
+
+func (n *Node) replaceDisk(ctx context.Context, node, lostDisk string) error {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		m, err := member(r, node)
 		if err != nil {
 			return err
+		}
+		if lostDisk != "" && m.Disk != lostDisk {
+			return nil // already in progress or done
 		}
 		switch runs := n.responds(node); {
 		case !m.Voter && (m.Disk == "" || m.Joining && runs):
@@ -189,9 +196,16 @@ func (n *Node) Remove(ctx context.Context, node string) error {
 // HandOver transfers leadership from one node to another. If to is empty, it picks the most up-to-date reachable
 // voter. After a successful transfer it returns raftwire.ErrNotLeader, and a retry on the new leader is a no-op.
 func (n *Node) HandOver(ctx context.Context, from, to string) error {
+	return n.handOverInTerm(ctx, from, to, 0 /* any term */)
+}
+
+func (n *Node) handOverInTerm(ctx context.Context, from, to string, term uint64) error {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		if to == n.cfg.Node || to == "" && from != n.cfg.Node {
 			return nil
+		}
+		if term != 0 && term != r.Term() {
+			return raftwire.ErrMembersChanged
 		}
 		if to != "" {
 			m, err := member(r, to)
@@ -240,6 +254,9 @@ func (n *Node) change(ctx context.Context, f func(*raftwire.Raft) error) error {
 		changed := !slices.Equal(before, r.Members())
 		if made, _ := ctx.Value(madeKey{}).(*bool); made != nil {
 			*made = changed
+		}
+		if raftwire.IsRejection(err) && r.CheckMembersIndex(ctx) != nil {
+			return raftwire.ErrMembersChanged // any other error would imply that no earlier attempt took effect
 		}
 		if err != nil || changed {
 			return err
@@ -333,9 +350,12 @@ func (n *Node) poll(nodes []string, request *lockstepv1.PeerRequest) map[string]
 // ListMembers implements serve.Members.
 func (n *Node) ListMembers() *lockstepv1.MemberList {
 	list := new(lockstepv1.MemberList)
-	members := n.Members()
-	runs := n.responsive(namesOf(members, "")...)
-	for _, m := range members {
+	runs := n.responsive(namesOf(n.Members(), "")...)
+	// Read the version before the members, so that it is never newer than the list.
+	if r := n.raft.Load(); r != nil {
+		list.Version = &lockstepv1.MembershipVersion{Index: r.MembersIndex(), Term: r.Term()}
+	}
+	for _, m := range n.Members() {
 		list.Members = append(list.Members, &lockstepv1.MemberInfo{
 			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.Voter}, Joining: m.Joining, Disk: m.Disk, Replaces: m.Replaces,
 			Leading: m.Node == n.cfg.Node, Connected: runs[m.Node],
@@ -357,6 +377,7 @@ func (n *Node) ChangeMember(c *lockstepv1.ChangeMember) (made bool, err error) {
 }
 
 func (n *Node) changeMember(ctx context.Context, c *lockstepv1.ChangeMember) error {
+	ctx = raftwire.WithMembersIndex(ctx, c.GetVersion().GetIndex())
 	switch c.GetChange() {
 	case lockstepv1.ChangeMember_CHANGE_ADD:
 		return n.Add(ctx, c.GetNode(), c.GetAddress())
@@ -370,13 +391,13 @@ func (n *Node) changeMember(ctx context.Context, c *lockstepv1.ChangeMember) err
 		if c.GetOld() != "" {
 			return n.ReplaceBy(ctx, c.GetOld(), c.GetNode(), c.GetAddress())
 		}
-		return n.Replace(ctx, c.GetNode())
+		return n.replaceDisk(ctx, c.GetNode(), c.GetDisk())
 	case lockstepv1.ChangeMember_CHANGE_SET_ADDRESS:
 		return n.SetAddress(ctx, c.GetNode(), c.GetAddress(), c.GetForce())
 	case lockstepv1.ChangeMember_CHANGE_REMOVE:
 		return n.Remove(ctx, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_TRANSFER:
-		return n.HandOver(ctx, c.GetFromLeader(), c.GetNode())
+		return n.handOverInTerm(ctx, c.GetFromLeader(), c.GetNode(), c.GetVersion().GetTerm())
 	case lockstepv1.ChangeMember_CHANGE_UNSPECIFIED:
 	}
 	return fmt.Errorf("nodes: unsupported membership change %s; the client may be newer than the server", c.GetChange())

@@ -2,7 +2,6 @@ package nodes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -136,6 +135,9 @@ func (n *Node) hasQuorumWithout(r *raftwire.Raft, node string) bool {
 // withdraw removes or demotes a node by calling the given function. If the target is this node, it
 // transfers leadership instead.
 func (n *Node) withdraw(ctx context.Context, r *raftwire.Raft, node string, take func(context.Context, string) error) error {
+	if err := r.CheckMembersIndex(ctx); err != nil {
+		return err
+	}
 	if node == n.cfg.Node {
 		return n.handOver(ctx, r, "")
 	}
@@ -157,7 +159,7 @@ func (n *Node) handOver(ctx context.Context, r *raftwire.Raft, to string) error 
 		return fmt.Errorf("%w: no other voter; start or repair one, or add a node", ErrUnresponsive)
 	}
 	err := r.Transfer(ctx, to)
-	if err != nil && !errors.Is(err, raftwire.ErrNotLeader) && !errors.Is(err, raftwire.ErrUnknownOutcome) {
+	if raftwire.IsRejection(err) {
 		return fmt.Errorf("%w: %s did not take over in time; try again, or choose another node", ErrTransferFailed, to)
 	}
 	if err != nil {

@@ -16,11 +16,13 @@
 //
 // # Membership changes
 //
-// Methods that change cluster membership return the updated member list. They identify the node by
-// name and are retried automatically, so wait for one change to return before starting another on the
-// same node. They can fail with:
+// Methods that change cluster membership return the updated member list. They are retried
+// automatically, and take effect at most once. They can fail with:
 //
 //   - [client.ErrInvalid] with [client.ReasonMembership]: the cluster rejected the change.
-//   - [client.ErrUnavailable]: no leader responded. If the error also matches
-//     [client.ErrOutcomeUnknown], the change may still take effect.
+//   - [client.ErrInvalid] with [client.ReasonMembershipChanged]: another change was made in the meantime.
+//   - [client.ErrUnavailable]: no leader responded.
+//
+// If the error also matches [client.ErrOutcomeUnknown], a response was lost, and the change may have
+// taken effect or may still do so.
 package admin

@@ -2,6 +2,9 @@ package admin
 
 import (
 	"context"
+	"errors"
+
+	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
@@ -27,8 +30,8 @@ func (m MemberInfo) Replica() bool { return !m.Voter && !m.Joining }
 
 // ListMembers returns the cluster members. It returns [client.ErrUnavailable] if the leader cannot be reached.
 func (a *Client) ListMembers(ctx context.Context) ([]MemberInfo, error) {
-	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}}
-	return a.askMembers(ctx, "list members", frame)
+	list, err := a.memberList(ctx, "list members")
+	return memberInfos(list), err
 }
 
 // AddMember adds a node, which its peers can reach at address. Start the new node without a member
@@ -108,18 +111,34 @@ func (a *Client) changeMember(ctx context.Context, op string, change *lockstepv1
 	}
 	change.Client = a.backend.Agent()
 	change.Host = a.backend.Host()
-	return a.askMembers(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: change}})
+	for conflicts := 1; ; conflicts++ {
+		list, err := a.memberList(ctx, op)
+		if err != nil {
+			return nil, err
+		}
+		request := proto.CloneOf(change)
+		request.SetPreconditions(list)
+		list, err = a.askMembers(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: request}})
+		// A new version makes this a new request, which is only safe if no attempt can have taken effect.
+		canResend := errors.Is(err, client.ReasonMembershipChanged) && !errors.Is(err, client.ErrOutcomeUnknown)
+		if !canResend || conflicts == lockstepv1.MaxMembershipConflicts {
+			return memberInfos(list), err
+		}
+	}
 }
 
-func (a *Client) askMembers(ctx context.Context, op string, frame *lockstepv1.ClientFrame) ([]MemberInfo, error) {
+func (a *Client) memberList(ctx context.Context, op string) (*lockstepv1.MemberList, error) {
+	return a.askMembers(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}})
+}
+
+func (a *Client) askMembers(ctx context.Context, op string, frame *lockstepv1.ClientFrame) (*lockstepv1.MemberList, error) {
 	f, err := a.backend.Send(ctx, op, frame.GetChangeMember() != nil, frame)
-	list, err := expect(op, f.GetMemberList(), err)
-	if err != nil {
-		return nil, err
-	}
-	var all []MemberInfo
+	return expect(op, f.GetMemberList(), err)
+}
+
+func memberInfos(list *lockstepv1.MemberList) (all []MemberInfo) {
 	for _, m := range list.GetMembers() {
 		all = append(all, memberInfo(m))
 	}
-	return all, nil
+	return all
 }

@@ -33,6 +33,7 @@ var reasonDocs = map[string]string{
 	"lease_ended":           "The lease has expired, was released or has lost a lock. Stop using the protected resource.",
 	"lease_unknown":         "No current or recent lease matches the secret. Stop using the protected resource.",
 	"lockout":               "The ACL change would remove operator access or disable access control. Review the change.",
+	"membership_changed":    "The `version` in a membership change is out of date. An earlier attempt may have taken effect.",
 	"membership":            "The membership change is not allowed. See the message for details.",
 	"moved":                 "Another cluster owns the path. Send the request to a node listed in `Lockstep-Addresses`.",
 	"moving":                "The path is moving, or the cluster is inactive. Retry, and check `lockstep routes` if the error persists.",

@@ -126,6 +126,8 @@ func (c *call) respond(ctx context.Context, request proto.Message, responses pro
 		return c.startRun(ctx, m)
 	case *lockstepv1.DeleteRun:
 		return c.deleteRun(ctx, m)
+	case *lockstepv1.ChangeMember:
+		return c.changeMember(ctx, m)
 	case *lockstepv1.GetRun:
 		response, err := c.ask(ctx, frameOf(m))
 		return response.GetRunInfo(), err

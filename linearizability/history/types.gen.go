@@ -884,6 +884,7 @@ const (
 	CodeStopping          Code = 12
 	CodeNoMember          Code = 13
 	CodeMembership        Code = 14
+	CodeMembershipChanged Code = 15
 )
 
 var codeNames = names{
@@ -901,6 +902,7 @@ var codeNames = names{
 	CodeStopping:          "stopping",
 	CodeNoMember:          "no-member",
 	CodeMembership:        "membership",
+	CodeMembershipChanged: "membership-changed",
 }
 
 // String returns the value's name.

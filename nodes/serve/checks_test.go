@@ -127,6 +127,7 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_GetLock{GetLock: &lockstepv1.GetLock{Path: "/a", Consistency: c}}},
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: &lockstepv1.ChangeMember{
+			Disk: "disk",
 			Node: "n", Address: "a:1", Old: "o", FromLeader: "l", Client: "c", Host: "h",
 		}}},
 		{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{

@@ -71,6 +71,11 @@ func (s *Server) membershipProblem(err error) *lockstepv1.Problem {
 		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
 	case errors.Is(err, raftwire.ErrUnknownOutcome):
 		return s.noLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME, err.Error())
+	case errors.Is(err, raftwire.ErrMembersChanged):
+		return &lockstepv1.Problem{
+			Code:   lockstepv1.Code_CODE_MEMBERSHIP_CHANGED,
+			Detail: "the members or the leader changed after the request was prepared; check `lockstep members` before you try again",
+		}
 	}
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_MEMBERSHIP, Detail: strings.TrimPrefix(err.Error(), "nodes: ")}
 }

@@ -131,6 +131,7 @@ var problemOutcomes = map[lockstepv1.Code]Outcome{
 	lockstepv1.Code_CODE_NOT_PERMITTED:      OutcomeDenied,
 	lockstepv1.Code_CODE_NOT_BOUND:          OutcomeDenied,
 	lockstepv1.Code_CODE_RESOURCE_EXHAUSTED: OutcomeLimited,
+	lockstepv1.Code_CODE_MEMBERSHIP_CHANGED: OutcomeRejected,
 	lockstepv1.Code_CODE_MEMBERSHIP:         OutcomeRejected,
 }
 

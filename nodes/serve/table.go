@@ -129,6 +129,9 @@ func checkHistory(f *lockstepv1.ClientFrame) string {
 // maxAddressBytes is the maximum length of an address. It is enough for the longest host name plus a port.
 const maxAddressBytes = 300
 
+// maxDiskIDBytes is the maximum length of a disk ID in a request.
+const maxDiskIDBytes = 64
+
 // checkChange checks the field lengths in a membership change. Package nodes validates the change itself.
 func checkChange(f *lockstepv1.ClientFrame) string {
 	m := f.GetChangeMember()
@@ -136,5 +139,6 @@ func checkChange(f *lockstepv1.ClientFrame) string {
 		checkText("node name", m.GetNode(), engine.MaxNodeBytes), checkText("old node name", m.GetOld(), engine.MaxNodeBytes),
 		checkText("leader name", m.GetFromLeader(), engine.MaxNodeBytes), checkText("host", m.GetHost(), engine.MaxHostBytes),
 		checkText("address", m.GetAddress(), maxAddressBytes), checkText("client description", m.GetClient(), engine.MaxLabelBytes),
+		checkText("disk ID", m.GetDisk(), maxDiskIDBytes),
 	)
 }

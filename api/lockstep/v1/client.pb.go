@@ -9855,7 +9855,7 @@ func (*ListMembers) Descriptor() ([]byte, []int) {
 }
 
 // ChangeMember changes the cluster membership. The response is MemberList.
-// Retries are not deduplicated: each one applies to the node that currently has the given name.
+// To retry safely, call ListMembers once, and send the same `version` and `disk` with every attempt.
 type ChangeMember struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change ChangeMember_Change    `protobuf:"varint,1,opt,name=change,proto3,enum=lockstep.v1.ChangeMember_Change" json:"change,omitempty"`
@@ -9868,6 +9868,11 @@ type ChangeMember struct {
 	Old string `protobuf:"bytes,90,opt,name=old,proto3" json:"old,omitempty"`
 	// If set, a CHANGE_TRANSFER request is ignored unless this node is the current leader.
 	FromLeader string `protobuf:"bytes,6,opt,name=from_leader,json=fromLeader,proto3" json:"from_leader,omitempty"`
+	// If set, the change is only made at this MemberList.version. At any other version, the request
+	// succeeds if the cluster is already in the requested state, and fails with CODE_MEMBERSHIP_CHANGED otherwise.
+	Version *MembershipVersion `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
+	// If set, a disk replacement is ignored unless this is still the member's MemberInfo.disk.
+	Disk string `protobuf:"bytes,9,opt,name=disk,proto3" json:"disk,omitempty"`
 	// If true, CHANGE_SET_ADDRESS is applied even if too few other voters are reachable.
 	Force bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	// A description of the client for the audit log. It has the same length limit as a session label.
@@ -9943,6 +9948,20 @@ func (x *ChangeMember) GetFromLeader() string {
 	return ""
 }
 
+func (x *ChangeMember) GetVersion() *MembershipVersion {
+	if x != nil {
+		return x.Version
+	}
+	return nil
+}
+
+func (x *ChangeMember) GetDisk() string {
+	if x != nil {
+		return x.Disk
+	}
+	return ""
+}
+
 func (x *ChangeMember) GetForce() bool {
 	if x != nil {
 		return x.Force
@@ -9967,6 +9986,7 @@ func (x *ChangeMember) GetHost() string {
 type MemberList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Members       []*MemberInfo          `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
+	Version       *MembershipVersion     `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10008,6 +10028,68 @@ func (x *MemberList) GetMembers() []*MemberInfo {
 	return nil
 }
 
+func (x *MemberList) GetVersion() *MembershipVersion {
+	if x != nil {
+		return x.Version
+	}
+	return nil
+}
+
+// MembershipVersion identifies one state of the membership. Treat it as opaque.
+type MembershipVersion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The log index of the latest membership change.
+	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// The leader's term. Only leadership transfers depend on it.
+	Term          uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MembershipVersion) Reset() {
+	*x = MembershipVersion{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MembershipVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MembershipVersion) ProtoMessage() {}
+
+func (x *MembershipVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MembershipVersion.ProtoReflect.Descriptor instead.
+func (*MembershipVersion) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *MembershipVersion) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *MembershipVersion) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
 // MemberInfo is a member as seen by the leader.
 type MemberInfo struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -10028,7 +10110,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10040,7 +10122,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10053,7 +10135,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -10123,7 +10205,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10135,7 +10217,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10148,7 +10230,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -10221,7 +10303,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10233,7 +10315,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10246,7 +10328,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -10295,7 +10377,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10307,7 +10389,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10320,7 +10402,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -10369,7 +10451,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10381,7 +10463,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10394,7 +10476,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -10435,7 +10517,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10447,7 +10529,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10460,7 +10542,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -10522,7 +10604,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10534,7 +10616,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10547,7 +10629,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 type Cluster struct {
@@ -10570,7 +10652,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10582,7 +10664,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10595,7 +10677,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Cluster) GetName() string {
@@ -10665,7 +10747,7 @@ type HealthProblem struct {
 
 func (x *HealthProblem) Reset() {
 	*x = HealthProblem{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10677,7 +10759,7 @@ func (x *HealthProblem) String() string {
 func (*HealthProblem) ProtoMessage() {}
 
 func (x *HealthProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10690,7 +10772,7 @@ func (x *HealthProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthProblem.ProtoReflect.Descriptor instead.
 func (*HealthProblem) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *HealthProblem) GetCode() string {
@@ -10737,7 +10819,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10749,7 +10831,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10762,7 +10844,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 type Status struct {
@@ -10845,7 +10927,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10857,7 +10939,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10870,7 +10952,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Status) GetNode() string {
@@ -11191,7 +11273,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11203,7 +11285,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11216,7 +11298,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Capacity) GetName() string {
@@ -11262,7 +11344,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11274,7 +11356,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11287,7 +11369,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -11323,7 +11405,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11335,7 +11417,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11348,7 +11430,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Distance) GetNode() string {
@@ -11383,7 +11465,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11395,7 +11477,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11408,7 +11490,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -11463,7 +11545,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11475,7 +11557,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11488,7 +11570,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CA) GetId() string {
@@ -11538,7 +11620,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11550,7 +11632,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11563,7 +11645,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -11628,7 +11710,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11640,7 +11722,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11653,7 +11735,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *BackupRequest) GetReport() bool {
@@ -11677,7 +11759,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11689,7 +11771,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11702,7 +11784,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -11775,7 +11857,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11787,7 +11869,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11800,7 +11882,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -11831,7 +11913,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11843,7 +11925,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11856,7 +11938,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -11926,7 +12008,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11938,7 +12020,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11951,7 +12033,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -11970,7 +12052,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11982,7 +12064,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11995,7 +12077,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -12014,7 +12096,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12026,7 +12108,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12039,7 +12121,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -12058,7 +12140,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12070,7 +12152,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12083,7 +12165,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -12102,7 +12184,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12114,7 +12196,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12127,7 +12209,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -12146,7 +12228,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12158,7 +12240,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12171,7 +12253,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -12194,7 +12276,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12206,7 +12288,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12219,7 +12301,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -12276,7 +12358,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12288,7 +12370,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12301,7 +12383,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -12354,7 +12436,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12366,7 +12448,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12379,7 +12461,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -12398,7 +12480,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12410,7 +12492,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12423,7 +12505,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -12442,7 +12524,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12454,7 +12536,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12467,7 +12549,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -12486,7 +12568,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12498,7 +12580,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12511,7 +12593,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -12530,7 +12612,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12542,7 +12624,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12555,7 +12637,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -12574,7 +12656,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12586,7 +12668,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12599,7 +12681,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -12618,7 +12700,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12630,7 +12712,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12643,7 +12725,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -12662,7 +12744,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12674,7 +12756,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12687,7 +12769,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -12706,7 +12788,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12718,7 +12800,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12731,7 +12813,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -12750,7 +12832,7 @@ type GetLockResponse struct {
 
 func (x *GetLockResponse) Reset() {
 	*x = GetLockResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12762,7 +12844,7 @@ func (x *GetLockResponse) String() string {
 func (*GetLockResponse) ProtoMessage() {}
 
 func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12775,7 +12857,7 @@ func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLockResponse.ProtoReflect.Descriptor instead.
 func (*GetLockResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *GetLockResponse) GetLockInfo() *LockInfo {
@@ -12794,7 +12876,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12806,7 +12888,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12819,7 +12901,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -12838,7 +12920,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12850,7 +12932,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12863,7 +12945,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -12882,7 +12964,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12894,7 +12976,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12907,7 +12989,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -12926,7 +13008,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12938,7 +13020,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12951,7 +13033,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -12970,7 +13052,7 @@ type GetWaitGraphResponse struct {
 
 func (x *GetWaitGraphResponse) Reset() {
 	*x = GetWaitGraphResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12982,7 +13064,7 @@ func (x *GetWaitGraphResponse) String() string {
 func (*GetWaitGraphResponse) ProtoMessage() {}
 
 func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12995,7 +13077,7 @@ func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
@@ -13014,7 +13096,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13026,7 +13108,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13039,7 +13121,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -13058,7 +13140,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13070,7 +13152,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13083,7 +13165,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -13102,7 +13184,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13114,7 +13196,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13127,7 +13209,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -13146,7 +13228,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13158,7 +13240,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13171,7 +13253,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
@@ -13190,7 +13272,7 @@ type InitClusterResponse struct {
 
 func (x *InitClusterResponse) Reset() {
 	*x = InitClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13202,7 +13284,7 @@ func (x *InitClusterResponse) String() string {
 func (*InitClusterResponse) ProtoMessage() {}
 
 func (x *InitClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13215,7 +13297,7 @@ func (x *InitClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitClusterResponse.ProtoReflect.Descriptor instead.
 func (*InitClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *InitClusterResponse) GetDone() *Done {
@@ -13234,7 +13316,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13246,7 +13328,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13259,7 +13341,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -13278,7 +13360,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13290,7 +13372,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13303,7 +13385,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -13322,7 +13404,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13334,7 +13416,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13347,7 +13429,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -13366,7 +13448,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13378,7 +13460,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13391,7 +13473,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -13410,7 +13492,7 @@ type GetRoutesResponse struct {
 
 func (x *GetRoutesResponse) Reset() {
 	*x = GetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13422,7 +13504,7 @@ func (x *GetRoutesResponse) String() string {
 func (*GetRoutesResponse) ProtoMessage() {}
 
 func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13435,7 +13517,7 @@ func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *GetRoutesResponse) GetRoutes() *Routes {
@@ -13454,7 +13536,7 @@ type GetRangeResponse struct {
 
 func (x *GetRangeResponse) Reset() {
 	*x = GetRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13466,7 +13548,7 @@ func (x *GetRangeResponse) String() string {
 func (*GetRangeResponse) ProtoMessage() {}
 
 func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13479,7 +13561,7 @@ func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
 func (*GetRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *GetRangeResponse) GetRangeState() *RangeState {
@@ -13498,7 +13580,7 @@ type InitRoutesResponse struct {
 
 func (x *InitRoutesResponse) Reset() {
 	*x = InitRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13510,7 +13592,7 @@ func (x *InitRoutesResponse) String() string {
 func (*InitRoutesResponse) ProtoMessage() {}
 
 func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13523,7 +13605,7 @@ func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
 func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *InitRoutesResponse) GetDone() *Done {
@@ -13542,7 +13624,7 @@ type SetClustersResponse struct {
 
 func (x *SetClustersResponse) Reset() {
 	*x = SetClustersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13554,7 +13636,7 @@ func (x *SetClustersResponse) String() string {
 func (*SetClustersResponse) ProtoMessage() {}
 
 func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13567,7 +13649,7 @@ func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
 func (*SetClustersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *SetClustersResponse) GetDone() *Done {
@@ -13586,7 +13668,7 @@ type ActivateClusterResponse struct {
 
 func (x *ActivateClusterResponse) Reset() {
 	*x = ActivateClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13598,7 +13680,7 @@ func (x *ActivateClusterResponse) String() string {
 func (*ActivateClusterResponse) ProtoMessage() {}
 
 func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13611,7 +13693,7 @@ func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateClusterResponse.ProtoReflect.Descriptor instead.
 func (*ActivateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ActivateClusterResponse) GetDone() *Done {
@@ -13630,7 +13712,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13642,7 +13724,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13655,7 +13737,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -13674,7 +13756,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13686,7 +13768,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13699,7 +13781,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -13718,7 +13800,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13730,7 +13812,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13743,7 +13825,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -13762,7 +13844,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13774,7 +13856,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13787,7 +13869,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -13806,7 +13888,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13818,7 +13900,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13831,7 +13913,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -13850,7 +13932,7 @@ type AcceptRangeResponse struct {
 
 func (x *AcceptRangeResponse) Reset() {
 	*x = AcceptRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13862,7 +13944,7 @@ func (x *AcceptRangeResponse) String() string {
 func (*AcceptRangeResponse) ProtoMessage() {}
 
 func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13875,7 +13957,7 @@ func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRangeResponse.ProtoReflect.Descriptor instead.
 func (*AcceptRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *AcceptRangeResponse) GetDone() *Done {
@@ -13896,7 +13978,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13908,7 +13990,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13921,7 +14003,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -13943,7 +14025,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13955,7 +14037,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13968,7 +14050,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13997,7 +14079,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14009,7 +14091,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14022,7 +14104,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -14062,7 +14144,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14074,7 +14156,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14087,7 +14169,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -14158,7 +14240,7 @@ type RangeState struct {
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14170,7 +14252,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14183,7 +14265,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -14309,7 +14391,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14321,7 +14403,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14334,7 +14416,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -14368,7 +14450,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14380,7 +14462,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14393,7 +14475,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -14442,7 +14524,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14454,7 +14536,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14467,7 +14549,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -14501,7 +14583,7 @@ type ActivateCluster struct {
 
 func (x *ActivateCluster) Reset() {
 	*x = ActivateCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14513,7 +14595,7 @@ func (x *ActivateCluster) String() string {
 func (*ActivateCluster) ProtoMessage() {}
 
 func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14526,7 +14608,7 @@ func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateCluster.ProtoReflect.Descriptor instead.
 func (*ActivateCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ActivateCluster) GetHeader() *RequestHeader {
@@ -14568,7 +14650,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14580,7 +14662,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14593,7 +14675,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -14630,7 +14712,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14642,7 +14724,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14655,7 +14737,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -14710,7 +14792,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14722,7 +14804,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14735,7 +14817,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -14768,7 +14850,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14780,7 +14862,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14793,7 +14875,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -14837,7 +14919,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14849,7 +14931,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14862,7 +14944,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{178}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -14905,7 +14987,7 @@ type AcceptRange struct {
 
 func (x *AcceptRange) Reset() {
 	*x = AcceptRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14917,7 +14999,7 @@ func (x *AcceptRange) String() string {
 func (*AcceptRange) ProtoMessage() {}
 
 func (x *AcceptRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14930,7 +15012,7 @@ func (x *AcceptRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRange.ProtoReflect.Descriptor instead.
 func (*AcceptRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{179}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *AcceptRange) GetHeader() *RequestHeader {
@@ -14985,7 +15067,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14997,7 +15079,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15049,7 +15131,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
+	mi := &file_lockstep_v1_client_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15061,7 +15143,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
+	mi := &file_lockstep_v1_client_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15138,7 +15220,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[182]
+	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15150,7 +15232,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[182]
+	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15200,7 +15282,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[183]
+	mi := &file_lockstep_v1_client_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15212,7 +15294,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[183]
+	mi := &file_lockstep_v1_client_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15225,7 +15307,7 @@ func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Node.ProtoReflect.Descriptor instead.
 func (*Cluster_Node) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109, 0}
 }
 
 func (x *Cluster_Node) GetMember() *Member {
@@ -16040,14 +16122,16 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rallow_lockout\x18\x04 \x01(\bR\fallowLockout\x121\n" +
 	"\bpassword\x18\x05 \x01(\v2\x15.lockstep.v1.PasswordR\bpassword\"\r\n" +
 	"\vInitCluster\"\r\n" +
-	"\vListMembers\"\xb1\x03\n" +
+	"\vListMembers\"\xff\x03\n" +
 	"\fChangeMember\x128\n" +
 	"\x06change\x18\x01 \x01(\x0e2 .lockstep.v1.ChangeMember.ChangeR\x06change\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x10\n" +
 	"\x03old\x18Z \x01(\tR\x03old\x12\x1f\n" +
 	"\vfrom_leader\x18\x06 \x01(\tR\n" +
-	"fromLeader\x12\x14\n" +
+	"fromLeader\x128\n" +
+	"\aversion\x18\b \x01(\v2\x1e.lockstep.v1.MembershipVersionR\aversion\x12\x12\n" +
+	"\x04disk\x18\t \x01(\tR\x04disk\x12\x14\n" +
 	"\x05force\x18\x04 \x01(\bR\x05force\x12\x16\n" +
 	"\x06client\x18\x05 \x01(\tR\x06client\x12\x12\n" +
 	"\x04host\x18\a \x01(\tR\x04host\"\xc3\x01\n" +
@@ -16061,10 +16145,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0eCHANGE_PROMOTE\x10\x05\x12\x11\n" +
 	"\rCHANGE_DEMOTE\x10\x06\x12\x16\n" +
 	"\x12CHANGE_SET_ADDRESS\x10\a\x12\x13\n" +
-	"\x0fCHANGE_TRANSFER\x10\b\"?\n" +
+	"\x0fCHANGE_TRANSFER\x10\b\"y\n" +
 	"\n" +
 	"MemberList\x121\n" +
-	"\amembers\x18\x01 \x03(\v2\x17.lockstep.v1.MemberInfoR\amembers\"\xbb\x01\n" +
+	"\amembers\x18\x01 \x03(\v2\x17.lockstep.v1.MemberInfoR\amembers\x128\n" +
+	"\aversion\x18\x02 \x01(\v2\x1e.lockstep.v1.MembershipVersionR\aversion\"=\n" +
+	"\x11MembershipVersion\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\xbb\x01\n" +
 	"\n" +
 	"MemberInfo\x12+\n" +
 	"\x06member\x18\x01 \x01(\v2\x13.lockstep.v1.MemberR\x06member\x12\x18\n" +
@@ -16490,7 +16578,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 184)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 185)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -16602,127 +16690,128 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*ListMembers)(nil),             // 107: lockstep.v1.ListMembers
 	(*ChangeMember)(nil),            // 108: lockstep.v1.ChangeMember
 	(*MemberList)(nil),              // 109: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 110: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 111: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 112: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 113: lockstep.v1.History
-	(*HistorySource)(nil),           // 114: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 115: lockstep.v1.HistoryGap
-	(*GetCluster)(nil),              // 116: lockstep.v1.GetCluster
-	(*Cluster)(nil),                 // 117: lockstep.v1.Cluster
-	(*HealthProblem)(nil),           // 118: lockstep.v1.HealthProblem
-	(*GetStatus)(nil),               // 119: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 120: lockstep.v1.Status
-	(*Capacity)(nil),                // 121: lockstep.v1.Capacity
-	(*SplitBrain)(nil),              // 122: lockstep.v1.SplitBrain
-	(*Distance)(nil),                // 123: lockstep.v1.Distance
-	(*Certificates)(nil),            // 124: lockstep.v1.Certificates
-	(*CA)(nil),                      // 125: lockstep.v1.CA
-	(*ScheduledBackups)(nil),        // 126: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 127: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 128: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 129: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 130: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 131: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 132: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),      // 133: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 134: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),      // 135: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 136: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 137: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 138: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 139: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 140: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 141: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 142: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 143: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 144: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 145: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 146: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 147: lockstep.v1.ListRulesResponse
-	(*GetLockResponse)(nil),         // 148: lockstep.v1.GetLockResponse
-	(*ListLocksResponse)(nil),       // 149: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 150: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 151: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 152: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),    // 153: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),         // 154: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 155: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 156: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),      // 157: lockstep.v1.GetClusterResponse
-	(*InitClusterResponse)(nil),     // 158: lockstep.v1.InitClusterResponse
-	(*ListMembersResponse)(nil),     // 159: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 160: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 161: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 162: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),       // 163: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),        // 164: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),      // 165: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),     // 166: lockstep.v1.SetClustersResponse
-	(*ActivateClusterResponse)(nil), // 167: lockstep.v1.ActivateClusterResponse
-	(*SetRoutesResponse)(nil),       // 168: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),          // 169: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),           // 170: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),      // 171: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),   // 172: lockstep.v1.TransferRangeResponse
-	(*AcceptRangeResponse)(nil),     // 173: lockstep.v1.AcceptRangeResponse
-	(*GetRoutes)(nil),               // 174: lockstep.v1.GetRoutes
-	(*Routes)(nil),                  // 175: lockstep.v1.Routes
-	(*Draining)(nil),                // 176: lockstep.v1.Draining
-	(*GetRange)(nil),                // 177: lockstep.v1.GetRange
-	(*RangeState)(nil),              // 178: lockstep.v1.RangeState
-	(*InitRoutes)(nil),              // 179: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),             // 180: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),               // 181: lockstep.v1.SetRoutes
-	(*ActivateCluster)(nil),         // 182: lockstep.v1.ActivateCluster
-	(*Spread)(nil),                  // 183: lockstep.v1.Spread
-	(*Drain)(nil),                   // 184: lockstep.v1.Drain
-	(*Drained)(nil),                 // 185: lockstep.v1.Drained
-	(*CopyValues)(nil),              // 186: lockstep.v1.CopyValues
-	(*TransferRange)(nil),           // 187: lockstep.v1.TransferRange
-	(*AcceptRange)(nil),             // 188: lockstep.v1.AcceptRange
-	(*OpenSession_Outer)(nil),       // 189: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 190: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 191: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 192: lockstep.v1.Cluster.Node
-	(*Member)(nil),                  // 193: lockstep.v1.Member
-	(*Problem)(nil),                 // 194: lockstep.v1.Problem
-	(*TakePermits)(nil),             // 195: lockstep.v1.TakePermits
-	(*ResetLimiter)(nil),            // 196: lockstep.v1.ResetLimiter
-	(*GetRun)(nil),                  // 197: lockstep.v1.GetRun
-	(*StartRun)(nil),                // 198: lockstep.v1.StartRun
-	(*FinishRun)(nil),               // 199: lockstep.v1.FinishRun
-	(*ListRuns)(nil),                // 200: lockstep.v1.ListRuns
-	(*DeleteRun)(nil),               // 201: lockstep.v1.DeleteRun
-	(*Rejection)(nil),               // 202: lockstep.v1.Rejection
-	(*RateDecision)(nil),            // 203: lockstep.v1.RateDecision
-	(*GetRunResponse)(nil),          // 204: lockstep.v1.GetRunResponse
-	(*StartRunResponse)(nil),        // 205: lockstep.v1.StartRunResponse
-	(*FinishRunResponse)(nil),       // 206: lockstep.v1.FinishRunResponse
-	(*ListRunsResponse)(nil),        // 207: lockstep.v1.ListRunsResponse
-	(*Position)(nil),                // 208: lockstep.v1.Position
-	(Mode)(0),                       // 209: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 210: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 211: lockstep.v1.Grant
-	(KeyAction)(0),                  // 212: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 213: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 214: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 215: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),              // 216: lockstep.v1.RouteTable
-	(*Event)(nil),                   // 217: lockstep.v1.Event
-	(*Consistency)(nil),             // 218: lockstep.v1.Consistency
-	(*Lock)(nil),                    // 219: lockstep.v1.Lock
-	(*ReadInfo)(nil),                // 220: lockstep.v1.ReadInfo
-	(Policy)(0),                     // 221: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 222: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 223: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 224: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 225: lockstep.v1.LockDelay
-	(*Attempts)(nil),                // 226: lockstep.v1.Attempts
-	(*Range)(nil),                   // 227: lockstep.v1.Range
-	(RecordKind)(0),                 // 228: lockstep.v1.RecordKind
-	(*CopiedValue)(nil),             // 229: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),        // 230: lockstep.v1.FederatedCluster
+	(*MembershipVersion)(nil),       // 110: lockstep.v1.MembershipVersion
+	(*MemberInfo)(nil),              // 111: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 112: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 113: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 114: lockstep.v1.History
+	(*HistorySource)(nil),           // 115: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 116: lockstep.v1.HistoryGap
+	(*GetCluster)(nil),              // 117: lockstep.v1.GetCluster
+	(*Cluster)(nil),                 // 118: lockstep.v1.Cluster
+	(*HealthProblem)(nil),           // 119: lockstep.v1.HealthProblem
+	(*GetStatus)(nil),               // 120: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 121: lockstep.v1.Status
+	(*Capacity)(nil),                // 122: lockstep.v1.Capacity
+	(*SplitBrain)(nil),              // 123: lockstep.v1.SplitBrain
+	(*Distance)(nil),                // 124: lockstep.v1.Distance
+	(*Certificates)(nil),            // 125: lockstep.v1.Certificates
+	(*CA)(nil),                      // 126: lockstep.v1.CA
+	(*ScheduledBackups)(nil),        // 127: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 128: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 129: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 130: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 131: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 132: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 133: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),      // 134: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 135: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),      // 136: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 137: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 138: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 139: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 140: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 141: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 142: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 143: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 144: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 145: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 146: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 147: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 148: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),         // 149: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),       // 150: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 151: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),   // 152: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),   // 153: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),    // 154: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),         // 155: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 156: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 157: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),      // 158: lockstep.v1.GetClusterResponse
+	(*InitClusterResponse)(nil),     // 159: lockstep.v1.InitClusterResponse
+	(*ListMembersResponse)(nil),     // 160: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 161: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 162: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 163: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),       // 164: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),        // 165: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),      // 166: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),     // 167: lockstep.v1.SetClustersResponse
+	(*ActivateClusterResponse)(nil), // 168: lockstep.v1.ActivateClusterResponse
+	(*SetRoutesResponse)(nil),       // 169: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),          // 170: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),           // 171: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),      // 172: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),   // 173: lockstep.v1.TransferRangeResponse
+	(*AcceptRangeResponse)(nil),     // 174: lockstep.v1.AcceptRangeResponse
+	(*GetRoutes)(nil),               // 175: lockstep.v1.GetRoutes
+	(*Routes)(nil),                  // 176: lockstep.v1.Routes
+	(*Draining)(nil),                // 177: lockstep.v1.Draining
+	(*GetRange)(nil),                // 178: lockstep.v1.GetRange
+	(*RangeState)(nil),              // 179: lockstep.v1.RangeState
+	(*InitRoutes)(nil),              // 180: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),             // 181: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),               // 182: lockstep.v1.SetRoutes
+	(*ActivateCluster)(nil),         // 183: lockstep.v1.ActivateCluster
+	(*Spread)(nil),                  // 184: lockstep.v1.Spread
+	(*Drain)(nil),                   // 185: lockstep.v1.Drain
+	(*Drained)(nil),                 // 186: lockstep.v1.Drained
+	(*CopyValues)(nil),              // 187: lockstep.v1.CopyValues
+	(*TransferRange)(nil),           // 188: lockstep.v1.TransferRange
+	(*AcceptRange)(nil),             // 189: lockstep.v1.AcceptRange
+	(*OpenSession_Outer)(nil),       // 190: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 191: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 192: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 193: lockstep.v1.Cluster.Node
+	(*Member)(nil),                  // 194: lockstep.v1.Member
+	(*Problem)(nil),                 // 195: lockstep.v1.Problem
+	(*TakePermits)(nil),             // 196: lockstep.v1.TakePermits
+	(*ResetLimiter)(nil),            // 197: lockstep.v1.ResetLimiter
+	(*GetRun)(nil),                  // 198: lockstep.v1.GetRun
+	(*StartRun)(nil),                // 199: lockstep.v1.StartRun
+	(*FinishRun)(nil),               // 200: lockstep.v1.FinishRun
+	(*ListRuns)(nil),                // 201: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),               // 202: lockstep.v1.DeleteRun
+	(*Rejection)(nil),               // 203: lockstep.v1.Rejection
+	(*RateDecision)(nil),            // 204: lockstep.v1.RateDecision
+	(*GetRunResponse)(nil),          // 205: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),        // 206: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),       // 207: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),        // 208: lockstep.v1.ListRunsResponse
+	(*Position)(nil),                // 209: lockstep.v1.Position
+	(Mode)(0),                       // 210: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 211: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 212: lockstep.v1.Grant
+	(KeyAction)(0),                  // 213: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 214: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 215: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 216: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),              // 217: lockstep.v1.RouteTable
+	(*Event)(nil),                   // 218: lockstep.v1.Event
+	(*Consistency)(nil),             // 219: lockstep.v1.Consistency
+	(*Lock)(nil),                    // 220: lockstep.v1.Lock
+	(*ReadInfo)(nil),                // 221: lockstep.v1.ReadInfo
+	(Policy)(0),                     // 222: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 223: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 224: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 225: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 226: lockstep.v1.LockDelay
+	(*Attempts)(nil),                // 227: lockstep.v1.Attempts
+	(*Range)(nil),                   // 228: lockstep.v1.Range
+	(RecordKind)(0),                 // 229: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),             // 230: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),        // 231: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -16730,9 +16819,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	193, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	193, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	194, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	194, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	194, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	195, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -16745,7 +16834,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	70,  // 17: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
 	73,  // 18: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
 	76,  // 19: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	119, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	120, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	28,  // 21: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	29,  // 22: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
 	68,  // 23: lockstep.v1.ClientFrame.get_lock:type_name -> lockstep.v1.GetLock
@@ -16760,9 +16849,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	53,  // 32: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
 	107, // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
 	108, // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	116, // 35: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
+	117, // 35: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
 	106, // 36: lockstep.v1.ClientFrame.init_cluster:type_name -> lockstep.v1.InitCluster
-	111, // 37: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	112, // 37: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
 	105, // 38: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
 	93,  // 39: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
 	96,  // 40: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
@@ -16772,26 +16861,26 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	33,  // 44: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	34,  // 45: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	38,  // 46: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	174, // 47: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	177, // 48: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	179, // 49: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	180, // 50: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	181, // 51: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	182, // 52: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
-	183, // 53: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	184, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	186, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	187, // 56: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	188, // 57: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
-	195, // 58: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
-	196, // 59: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
-	197, // 60: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
-	198, // 61: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
-	199, // 62: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
-	200, // 63: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
-	201, // 64: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
-	194, // 65: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	202, // 66: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	175, // 47: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	178, // 48: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	180, // 49: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	181, // 50: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	182, // 51: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	183, // 52: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
+	184, // 53: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	185, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	187, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	188, // 56: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	189, // 57: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
+	196, // 58: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
+	197, // 59: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
+	198, // 60: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
+	199, // 61: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
+	200, // 62: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
+	201, // 63: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
+	202, // 64: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
+	195, // 65: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	203, // 66: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
 	18,  // 67: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	20,  // 68: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	22,  // 69: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
@@ -16804,7 +16893,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	72,  // 76: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
 	75,  // 77: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
 	77,  // 78: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	120, // 79: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	121, // 79: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
 	69,  // 80: lockstep.v1.NodeFrame.lock_info:type_name -> lockstep.v1.LockInfo
 	67,  // 81: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
 	80,  // 82: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
@@ -16815,355 +16904,357 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	44,  // 87: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
 	55,  // 88: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
 	109, // 89: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	117, // 90: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	113, // 91: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	118, // 90: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	114, // 91: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
 	94,  // 92: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
 	97,  // 93: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
 	40,  // 94: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
 	36,  // 95: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
 	39,  // 96: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	175, // 97: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	178, // 98: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	185, // 99: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	203, // 100: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
-	204, // 101: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
-	205, // 102: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
-	206, // 103: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
-	207, // 104: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
-	208, // 105: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	189, // 106: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	208, // 107: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	208, // 108: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	176, // 97: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	179, // 98: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	186, // 99: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	204, // 100: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
+	205, // 101: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
+	206, // 102: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
+	207, // 103: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
+	208, // 104: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
+	209, // 105: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	190, // 106: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	209, // 107: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	209, // 108: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
 	16,  // 109: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	208, // 110: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	209, // 110: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	16,  // 111: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	209, // 112: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	210, // 113: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	211, // 114: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	211, // 115: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	208, // 116: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	208, // 117: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	210, // 112: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	211, // 113: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	212, // 114: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	212, // 115: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	209, // 116: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	209, // 117: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	16,  // 118: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	208, // 119: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	209, // 119: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
 	16,  // 120: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	209, // 121: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	210, // 121: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	16,  // 122: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	209, // 123: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	210, // 124: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	210, // 123: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	211, // 124: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
 	35,  // 125: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	212, // 126: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	213, // 126: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
 	37,  // 127: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	208, // 128: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	211, // 129: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	211, // 130: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	208, // 131: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	209, // 128: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	212, // 129: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	212, // 130: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	209, // 131: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
 	16,  // 132: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	208, // 133: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	209, // 133: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	16,  // 134: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	208, // 135: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	209, // 135: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
 	16,  // 136: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
 	16,  // 137: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 138: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	211, // 139: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	211, // 140: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	208, // 141: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	213, // 142: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	212, // 139: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	212, // 140: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	209, // 141: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	214, // 142: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
 	50,  // 143: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	214, // 144: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	215, // 145: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	208, // 146: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	215, // 144: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	216, // 145: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	209, // 146: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
 	15,  // 147: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	211, // 148: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	211, // 149: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	208, // 150: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	212, // 148: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	212, // 149: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	209, // 150: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
 	54,  // 151: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
 	56,  // 152: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
 	3,   // 153: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	208, // 154: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	209, // 154: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
 	59,  // 155: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
 	61,  // 156: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
 	58,  // 157: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	208, // 158: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	209, // 158: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
 	59,  // 159: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
 	64,  // 160: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
 	72,  // 161: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
 	65,  // 162: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
 	66,  // 163: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
 	63,  // 164: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	194, // 165: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	208, // 166: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	216, // 167: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	217, // 168: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	208, // 169: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	195, // 165: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	209, // 166: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	217, // 167: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	218, // 168: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	209, // 169: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
 	4,   // 170: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	208, // 171: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	217, // 172: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	218, // 173: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	219, // 174: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	220, // 175: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
-	218, // 176: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	209, // 171: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	218, // 172: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	219, // 173: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	220, // 174: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	221, // 175: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
+	219, // 176: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
 	71,  // 177: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
 	5,   // 178: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	219, // 179: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	220, // 180: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	213, // 181: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	218, // 182: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	220, // 179: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	221, // 180: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	214, // 181: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	219, // 182: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
 	74,  // 183: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
 	6,   // 184: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	213, // 185: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	220, // 186: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	218, // 187: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	214, // 188: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	220, // 189: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	214, // 185: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	221, // 186: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	219, // 187: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	215, // 188: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	221, // 189: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
 	16,  // 190: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	221, // 191: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	222, // 192: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	218, // 193: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	223, // 194: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	220, // 195: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	218, // 196: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	224, // 197: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	220, // 198: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	218, // 199: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	222, // 191: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	223, // 192: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	219, // 193: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	224, // 194: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	221, // 195: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	219, // 196: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	225, // 197: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	221, // 198: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	219, // 199: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
 	85,  // 200: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	213, // 201: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	220, // 202: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	211, // 203: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	225, // 204: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	214, // 201: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	221, // 202: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	212, // 203: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	226, // 204: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
 	86,  // 205: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	226, // 206: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	214, // 207: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	227, // 206: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	215, // 207: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
 	85,  // 208: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	218, // 209: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	219, // 210: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	223, // 211: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	219, // 209: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	220, // 210: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	224, // 211: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
 	91,  // 212: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	213, // 213: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	220, // 214: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	214, // 213: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	221, // 214: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
 	89,  // 215: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	190, // 216: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	191, // 217: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	191, // 216: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	192, // 217: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
 	90,  // 218: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	214, // 219: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	215, // 219: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
 	92,  // 220: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	209, // 221: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	211, // 222: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	225, // 223: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	214, // 224: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
-	218, // 225: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	210, // 221: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	212, // 222: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	226, // 223: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	215, // 224: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	219, // 225: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
 	101, // 226: lockstep.v1.GetACL.find:type_name -> lockstep.v1.RevokedCertificate
 	99,  // 227: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
 	100, // 228: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
 	101, // 229: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	220, // 230: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	221, // 230: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
 	95,  // 231: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
 	104, // 232: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
 	102, // 233: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
-	218, // 234: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	219, // 234: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
 	98,  // 235: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
 	98,  // 236: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	220, // 237: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	221, // 237: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
 	7,   // 238: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
 	103, // 239: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
 	16,  // 240: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
 	94,  // 241: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
 	104, // 242: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
 	8,   // 243: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	110, // 244: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	193, // 245: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	112, // 246: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	112, // 247: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	115, // 248: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	114, // 249: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	112, // 250: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	112, // 251: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	192, // 252: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	118, // 253: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
-	193, // 254: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	193, // 255: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	208, // 256: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	126, // 257: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	124, // 258: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	123, // 259: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	122, // 260: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	121, // 261: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
-	118, // 262: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
-	125, // 263: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	194, // 264: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	49,  // 265: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 266: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 267: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
-	18,  // 268: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 269: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 270: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	55,  // 271: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	49,  // 272: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 273: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	24,  // 274: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 275: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 276: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	25,  // 277: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	24,  // 278: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	27,  // 279: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	47,  // 280: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	52,  // 281: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	42,  // 282: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	44,  // 283: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 284: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	22,  // 285: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 286: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 287: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
-	72,  // 288: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 289: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 290: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	82,  // 291: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 292: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	88,  // 293: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	113, // 294: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	120, // 295: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	117, // 296: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	22,  // 297: lockstep.v1.InitClusterResponse.done:type_name -> lockstep.v1.Done
-	109, // 298: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	109, // 299: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	94,  // 300: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	22,  // 301: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	175, // 302: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	178, // 303: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	22,  // 304: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 305: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	22,  // 306: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
-	22,  // 307: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 308: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	185, // 309: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	22,  // 310: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 311: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
-	22,  // 312: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
-	218, // 313: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	216, // 314: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	176, // 315: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	227, // 316: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	227, // 317: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	228, // 318: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
-	219, // 319: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	229, // 320: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 321: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 322: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	230, // 323: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	230, // 324: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 325: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	216, // 326: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 327: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
-	216, // 328: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
-	16,  // 329: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 330: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	227, // 331: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	208, // 332: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 333: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	227, // 334: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	229, // 335: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 336: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 337: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
-	227, // 338: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
-	211, // 339: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	193, // 340: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	120, // 341: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 342: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 343: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 344: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	53,  // 345: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	48,  // 346: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	73,  // 347: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	129, // 348: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	23,  // 349: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	28,  // 350: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	29,  // 351: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	26,  // 352: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	46,  // 353: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	51,  // 354: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	41,  // 355: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	43,  // 356: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 357: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	78,  // 358: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 359: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	68,  // 360: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
-	70,  // 361: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 362: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 363: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	81,  // 364: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 365: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	87,  // 366: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	111, // 367: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 368: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	119, // 369: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	116, // 370: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	106, // 371: lockstep.v1.ClusterService.InitCluster:input_type -> lockstep.v1.InitCluster
-	107, // 372: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	108, // 373: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 374: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	105, // 375: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	174, // 376: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	177, // 377: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	179, // 378: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	180, // 379: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	182, // 380: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
-	181, // 381: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	183, // 382: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	184, // 383: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	186, // 384: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	187, // 385: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	188, // 386: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
-	127, // 387: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	131, // 388: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	132, // 389: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	133, // 390: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	134, // 391: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	135, // 392: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	136, // 393: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	130, // 394: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	137, // 395: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	138, // 396: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	139, // 397: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	140, // 398: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	141, // 399: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	142, // 400: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	143, // 401: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	144, // 402: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	145, // 403: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	146, // 404: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	147, // 405: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	148, // 406: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	149, // 407: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	150, // 408: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	151, // 409: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	152, // 410: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	153, // 411: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	154, // 412: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	155, // 413: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 414: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	156, // 415: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	157, // 416: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	158, // 417: lockstep.v1.ClusterService.InitCluster:output_type -> lockstep.v1.InitClusterResponse
-	159, // 418: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	160, // 419: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	161, // 420: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	162, // 421: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	163, // 422: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	164, // 423: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	165, // 424: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	166, // 425: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	167, // 426: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
-	168, // 427: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	169, // 428: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	170, // 429: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	171, // 430: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	172, // 431: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	173, // 432: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
-	128, // 433: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	388, // [388:434] is the sub-list for method output_type
-	342, // [342:388] is the sub-list for method input_type
-	342, // [342:342] is the sub-list for extension type_name
-	342, // [342:342] is the sub-list for extension extendee
-	0,   // [0:342] is the sub-list for field type_name
+	110, // 244: lockstep.v1.ChangeMember.version:type_name -> lockstep.v1.MembershipVersion
+	111, // 245: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	110, // 246: lockstep.v1.MemberList.version:type_name -> lockstep.v1.MembershipVersion
+	194, // 247: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	113, // 248: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	113, // 249: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	116, // 250: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	115, // 251: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	113, // 252: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	113, // 253: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	193, // 254: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	119, // 255: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
+	194, // 256: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	194, // 257: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	209, // 258: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	127, // 259: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	125, // 260: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	124, // 261: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	123, // 262: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	122, // 263: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
+	119, // 264: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
+	126, // 265: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
+	195, // 266: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 267: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 268: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 269: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
+	18,  // 270: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 271: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 272: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 273: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 274: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 275: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 276: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 277: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 278: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 279: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 280: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 281: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 282: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 283: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 284: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 285: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 286: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 287: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 288: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 289: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
+	72,  // 290: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 291: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 292: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	82,  // 293: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 294: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 295: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	114, // 296: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	121, // 297: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	118, // 298: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	22,  // 299: lockstep.v1.InitClusterResponse.done:type_name -> lockstep.v1.Done
+	109, // 300: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	109, // 301: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 302: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 303: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	176, // 304: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	179, // 305: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 306: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 307: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 308: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
+	22,  // 309: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 310: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	186, // 311: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 312: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 313: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
+	22,  // 314: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
+	219, // 315: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	217, // 316: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	177, // 317: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	228, // 318: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	228, // 319: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	229, // 320: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	220, // 321: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	230, // 322: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 323: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 324: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	231, // 325: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	231, // 326: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 327: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	217, // 328: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 329: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
+	217, // 330: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
+	16,  // 331: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 332: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	228, // 333: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	209, // 334: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 335: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	228, // 336: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	230, // 337: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 338: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 339: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
+	228, // 340: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
+	212, // 341: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	194, // 342: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	121, // 343: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 344: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 345: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 346: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 347: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 348: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 349: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	130, // 350: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 351: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 352: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 353: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 354: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 355: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 356: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 357: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 358: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 359: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	78,  // 360: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 361: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	68,  // 362: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
+	70,  // 363: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 364: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 365: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	81,  // 366: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 367: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 368: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	112, // 369: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 370: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
+	120, // 371: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	117, // 372: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	106, // 373: lockstep.v1.ClusterService.InitCluster:input_type -> lockstep.v1.InitCluster
+	107, // 374: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	108, // 375: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 376: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	105, // 377: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	175, // 378: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	178, // 379: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	180, // 380: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	181, // 381: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	183, // 382: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
+	182, // 383: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	184, // 384: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	185, // 385: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	187, // 386: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	188, // 387: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	189, // 388: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
+	128, // 389: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	132, // 390: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	133, // 391: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	134, // 392: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	135, // 393: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	136, // 394: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	137, // 395: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	131, // 396: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	138, // 397: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	139, // 398: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	140, // 399: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	141, // 400: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	142, // 401: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	143, // 402: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	144, // 403: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	145, // 404: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	146, // 405: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	147, // 406: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	148, // 407: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	149, // 408: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	150, // 409: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	151, // 410: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	152, // 411: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	153, // 412: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	154, // 413: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	155, // 414: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	156, // 415: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 416: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	157, // 417: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	158, // 418: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	159, // 419: lockstep.v1.ClusterService.InitCluster:output_type -> lockstep.v1.InitClusterResponse
+	160, // 420: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	161, // 421: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	162, // 422: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	163, // 423: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	164, // 424: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	165, // 425: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	166, // 426: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	167, // 427: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	168, // 428: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
+	169, // 429: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	170, // 430: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	171, // 431: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	172, // 432: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	173, // 433: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	174, // 434: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
+	129, // 435: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	390, // [390:436] is the sub-list for method output_type
+	344, // [344:390] is the sub-list for method input_type
+	344, // [344:344] is the sub-list for extension type_name
+	344, // [344:344] is the sub-list for extension extendee
+	0,   // [0:344] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -17290,22 +17381,22 @@ func file_lockstep_v1_client_proto_init() {
 		(*WatchFrame_Unconfirmed)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[111].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[119].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[112].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[120].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[121].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[122].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Response)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[128].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[129].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[129].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[130].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -17315,7 +17406,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   184,
+			NumMessages:   185,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

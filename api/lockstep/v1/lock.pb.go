@@ -861,6 +861,8 @@ const (
 	Code_CODE_NO_MEMBER Code = 13
 	// Not executed: the membership change is not allowed.
 	Code_CODE_MEMBERSHIP Code = 14
+	// Not executed: ChangeMember.version is out of date. An earlier attempt may have been executed.
+	Code_CODE_MEMBERSHIP_CHANGED Code = 15
 )
 
 // Enum value maps for Code.
@@ -881,6 +883,7 @@ var (
 		12: "CODE_STOPPING",
 		13: "CODE_NO_MEMBER",
 		14: "CODE_MEMBERSHIP",
+		15: "CODE_MEMBERSHIP_CHANGED",
 	}
 	Code_value = map[string]int32{
 		"CODE_UNSPECIFIED":        0,
@@ -898,6 +901,7 @@ var (
 		"CODE_STOPPING":           12,
 		"CODE_NO_MEMBER":          13,
 		"CODE_MEMBERSHIP":         14,
+		"CODE_MEMBERSHIP_CHANGED": 15,
 	}
 )
 
@@ -4314,7 +4318,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16KEY_ACTION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKEY_ACTION_PUT\x10\x01\x12\x13\n" +
 	"\x0fKEY_ACTION_HOLD\x10\x02\x12\x15\n" +
-	"\x11KEY_ACTION_DELETE\x10\x03*\xc9\x02\n" +
+	"\x11KEY_ACTION_DELETE\x10\x03*\xe6\x02\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eCODE_NO_LEADER\x10\x01\x12\x12\n" +
@@ -4331,7 +4335,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x12CODE_NOT_PERMITTED\x10\v\x12\x11\n" +
 	"\rCODE_STOPPING\x10\f\x12\x12\n" +
 	"\x0eCODE_NO_MEMBER\x10\r\x12\x13\n" +
-	"\x0fCODE_MEMBERSHIP\x10\x0e*n\n" +
+	"\x0fCODE_MEMBERSHIP\x10\x0e\x12\x1b\n" +
+	"\x17CODE_MEMBERSHIP_CHANGED\x10\x0f*n\n" +
 	"\n" +
 	"RecordKind\x12\x1b\n" +
 	"\x17RECORD_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +

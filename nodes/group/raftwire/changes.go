@@ -86,6 +86,11 @@ func (r *Raft) Committed() []Server {
 	return serversOf(*before)
 }
 
+// MembersIndex returns the log index of the last membership change that this node has applied.
+func (r *Raft) MembersIndex() uint64 {
+	return max(r.log.changes.agreed.Load(), r.snapshots.membersIndex.Load())
+}
+
 // MembersSettled returns a channel that is signaled when a membership change commits. Signals are coalesced.
 func (r *Raft) MembersSettled() <-chan struct{} { return r.settled }
 

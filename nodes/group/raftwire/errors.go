@@ -3,6 +3,8 @@ package raftwire
 import "errors"
 
 var (
+	// ErrMembersChanged means that a conditional membership change was not made. See WithMembersIndex.
+	ErrMembersChanged = errors.New("raftwire: the membership has changed")
 	// ErrNotLeader is returned when an operation requires the leader and this node is not the leader. If
 	// Proposal.Wait returns it, the entry is not in the log and never will be.
 	ErrNotLeader = errors.New("raftwire: not the leader")
@@ -30,3 +32,9 @@ type StoreError struct{ Err error }
 
 func (e *StoreError) Error() string { return e.Err.Error() }
 func (e *StoreError) Unwrap() error { return e.Err }
+
+// IsRejection reports whether err is a final response to a request, rather than a reason to retry it
+// on the next leader.
+func IsRejection(err error) bool {
+	return err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknownOutcome)
+}

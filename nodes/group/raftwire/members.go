@@ -65,21 +65,51 @@ func (r *Raft) Voters() []Server {
 	return slices.DeleteFunc(r.Members(), func(s Server) bool { return !s.Voter })
 }
 
+type membersIndexKey struct{}
+
+// WithMembersIndex returns a context in which Put, Demote and Remove fail with ErrMembersChanged
+// unless the latest membership change has the given index. An index of 0 sets no condition.
+func WithMembersIndex(ctx context.Context, index uint64) context.Context {
+	return context.WithValue(ctx, membersIndexKey{}, index)
+}
+
+// CheckMembersIndex returns ErrMembersChanged if the index from WithMembersIndex is out of date.
+func (r *Raft) CheckMembersIndex(ctx context.Context) error {
+	if expected, _ := ctx.Value(membersIndexKey{}).(uint64); expected != 0 && expected != r.MembersIndex() {
+		return ErrMembersChanged
+	}
+	return nil
+}
+
+// changeMembers appends a configuration entry. Raft checks the expected index again as it appends,
+// because the request may wait behind an uncommitted change or across a leader change.
+func (r *Raft) changeMembers(ctx context.Context, begin func(expected uint64) raft.Future) error {
+	if err := r.CheckMembersIndex(ctx); err != nil {
+		return err
+	}
+	expected, _ := ctx.Value(membersIndexKey{}).(uint64)
+	err := r.ask(ctx, func() raft.Future { return begin(expected) })
+	if IsRejection(err) && expected != 0 && r.log.changes.index.Load() > expected { // Raft's own error is untyped
+		return ErrMembersChanged
+	}
+	return err
+}
+
 // Put adds a member, updates its address or disk, or promotes it. It never demotes a voter. Put,
 // Demote and Remove return ErrNotLeader if this node is not the leader, and ErrUnknownOutcome if the
 // change may or may not have committed.
 func (r *Raft) Put(ctx context.Context, s Server) error {
-	return r.ask(ctx, func() raft.Future {
+	return r.changeMembers(ctx, func(expected uint64) raft.Future {
 		if s.Voter {
-			return r.raft.AddVoter(raft.ServerID(s.Node), s.place(), 0, 0)
+			return r.raft.AddVoter(raft.ServerID(s.Node), s.place(), expected, 0)
 		}
-		return r.raft.AddNonvoter(raft.ServerID(s.Node), s.place(), 0, 0)
+		return r.raft.AddNonvoter(raft.ServerID(s.Node), s.place(), expected, 0)
 	})
 }
 
 // Demote turns a voter into a non-voter. A leader must not demote itself.
 func (r *Raft) Demote(ctx context.Context, node string) error {
-	return r.ask(ctx, func() raft.Future { return r.raft.DemoteVoter(raft.ServerID(node), 0, 0) })
+	return r.changeMembers(ctx, func(expected uint64) raft.Future { return r.raft.DemoteVoter(raft.ServerID(node), expected, 0) })
 }
 
 // Remove removes a member. If the leader is asked to remove itself, it transfers leadership first
@@ -96,7 +126,7 @@ func (r *Raft) Remove(ctx context.Context, node string) error {
 		}
 		return fmt.Errorf("%w: %s transferred leadership because it is being removed", ErrNotLeader, node)
 	}
-	return r.ask(ctx, func() raft.Future { return r.raft.RemoveServer(raft.ServerID(node), 0, 0) })
+	return r.changeMembers(ctx, func(expected uint64) raft.Future { return r.raft.RemoveServer(raft.ServerID(node), expected, 0) })
 }
 
 // Campaign starts an election as if the leader had transferred leadership to this node, so other nodes

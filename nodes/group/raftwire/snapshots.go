@@ -31,6 +31,8 @@ type snapshotStore struct {
 	// publish serializes snapshot completion.
 	publish sync.Mutex
 	last    atomic.Pointer[position]
+	// membersIndex is the index of the last membership change in the newest snapshot.
+	membersIndex atomic.Uint64
 }
 
 func openSnapshots(inner raft.SnapshotStore, g *guard) (*snapshotStore, error) {
@@ -43,6 +45,7 @@ func openSnapshots(inner raft.SnapshotStore, g *guard) (*snapshotStore, error) {
 	for _, meta := range kept {
 		if meta.Index > s.newest().index {
 			s.last.Store(&position{meta.Index, meta.Term})
+			s.membersIndex.Store(meta.ConfigurationIndex)
 		}
 	}
 	return s, nil
@@ -65,7 +68,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	if err != nil {
 		s.guard.failed("snapshot store: failed to create snapshot at index %d: %w", index, err)
 	}
-	return &snapshotSink{store: s, inner: inner, at: position{index, term}}, nil
+	return &snapshotSink{store: s, inner: inner, at: position{index, term}, membersIndex: configurationIndex}, nil
 }
 
 // List returns the snapshots, newest first.
@@ -97,6 +100,8 @@ type snapshotSink struct {
 	store *snapshotStore
 	inner raft.SnapshotSink
 	at    position
+	// membersIndex is the index of the last membership change in the snapshot.
+	membersIndex uint64
 	// ended is set by the first call to Close or Cancel, so that Raft's later calls have no effect.
 	ended  bool
 	result error
@@ -140,6 +145,7 @@ func (s *snapshotSink) finish() error {
 		s.store.guard.failed("snapshot store: failed to finalize snapshot at index %d: %w", s.at.index, err)
 	}
 	s.store.last.Store(&s.at)
+	s.store.membersIndex.Store(s.membersIndex)
 	return nil
 }
 

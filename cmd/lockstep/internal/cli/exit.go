@@ -106,6 +106,7 @@ var generalExits = []exitRule{
 	{client.ReasonNamespaceInUse, ExitNotAcquired, "run `lockstep locks PATH` to see which locks are held"},
 	{client.ReasonClusterExists, ExitNotAcquired, "run `lockstep status` to check it"},
 	{client.ReasonMembership, ExitNotAcquired, ""},
+	{client.ReasonMembershipChanged, ExitNotAcquired, ""},
 	{client.ReasonRoutes, ExitNotAcquired, ""},
 	{client.ReasonMoved, ExitUnavailable, "try again, or run `lockstep routes` to see which cluster owns the path"},
 	{client.ReasonUpgradeConflict, ExitNotAcquired, "release the lock and acquire it again in the new mode"},

@@ -1,0 +1,33 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// changeMember executes a membership change. If the client sent no version, it uses the current one,
+// so that the gateway can retry safely.
+func (c *call) changeMember(ctx context.Context, m *lockstepv1.ChangeMember) (*lockstepv1.ChangeMemberResponse, error) {
+	hasVersion, disk := m.GetVersion().GetIndex() != 0, m.GetDisk()
+	for conflicts := 1; ; conflicts++ {
+		if !hasVersion {
+			current, err := c.ask(ctx, frameOf(&lockstepv1.ListMembers{}))
+			if err != nil {
+				return nil, err
+			}
+			m.SetPreconditions(current.GetMemberList())
+			m.Disk = cmp.Or(disk, m.GetDisk())
+		}
+		// After a lost response, ask reports an unknown outcome instead of a conflict.
+		response, err := c.ask(ctx, frameOf(m))
+		if !hasVersion && codeOf(err) == lockstepv1.Code_CODE_UNKNOWN_OUTCOME { // the usual advice is to retry
+			return nil, problem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+				"the change may have taken effect: check ListMembers before you try again, because the request has no version")
+		}
+		if hasVersion || codeOf(err) != lockstepv1.Code_CODE_MEMBERSHIP_CHANGED || conflicts == lockstepv1.MaxMembershipConflicts {
+			return &lockstepv1.ChangeMemberResponse{MemberList: response.GetMemberList()}, err
+		}
+	}
+}

@@ -1,0 +1,36 @@
+package httpapi
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestMembershipChangeWithStaleVersionIsRejected(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		const (
+			add    = `{"change":"CHANGE_ADD_REPLICA","node":"n4","address":"n4:1"}`
+			remove = `{"change":"CHANGE_REMOVE","node":"n4","version":{"index":%s}}`
+		)
+		root := b.user("root", b.Followers()[0])
+		index := root.want("200", "Cluster/ChangeMember", add).field("memberList", "version", "index")
+		root.want("200", "Cluster/ChangeMember", remove, index)
+		root.want("200", "Cluster/ChangeMember", add)
+		root.want("400 membership_changed", "Cluster/ChangeMember", remove, index)
+	})
+}
+
+func TestGatewayRetryDoesNotRepeatMembershipChange(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		leader, relay := b.Node(b.Leader()), b.Followers()[0]
+		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))
+		b.Net().SetLatency(b.Leader(), relay, 100*time.Millisecond)
+		response := b.user("root", relay).begin("Cluster/ChangeMember", `{"change":"CHANGE_REMOVE","node":"n4"}`)
+		b.Await("the removal", func() bool { return len(leader.Members()) == 3 })
+		b.Net().CutConnections(b.Leader(), relay)
+		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))
+		require.Contains(t, (<-response).body, "check ListMembers")
+		require.Len(t, leader.Members(), 4)
+	})
+}
