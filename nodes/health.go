@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/api/health"
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/diagnosis"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/transport"
@@ -101,15 +102,15 @@ func probeError(failures health.Problems) error {
 }
 
 // MayStop reports whether it is safe to stop this node. It returns nil if the node is not a voter, or
-// if the healthy, up-to-date voters form a majority without it. Otherwise it returns ErrNoQuorum. The
-// check takes about a second and is advisory: two nodes that run it concurrently may both pass.
+// if a majority of the voters would be healthy, up to date and connected to each other without it.
+// Otherwise it returns ErrNoQuorum. The check takes about a second and is advisory: two nodes that run
+// it concurrently may both pass.
 func (n *Node) MayStop() error {
 	if !n.isRunning() {
 		return ErrStopping
 	}
 	cluster := n.server.ClusterStatus()
-	problems := diagnosis.Problems(cluster)
-	voters, others := 0, 0
+	voters := 0
 	for _, m := range cluster.GetNodes() {
 		self, votes := m.GetMember().GetNode() == n.cfg.Node, m.GetMember().GetVoter()
 		if self && (!votes || m.GetStatus().GetClusterId() == "") { // a node with an empty disk cannot vote
@@ -118,18 +119,21 @@ func (n *Node) MayStop() error {
 		if votes {
 			voters++
 		}
-		if votes && !self && m.GetStatus().GetQuorum() && len(problems.Failures(m.GetMember().GetNode())) == 0 {
-			others++
-		}
 	}
 	if voters == 1 || voters == 2 {
 		return fmt.Errorf("%w without this node: %w", ErrNoQuorum, ErrFewVoters)
 	}
-	if others > voters/2 {
+	others := slices.DeleteFunc(diagnosis.HealthyVoters(cluster, diagnosis.Problems(cluster)), func(m *lockstepv1.Cluster_Node) bool {
+		return m.GetMember().GetNode() == n.cfg.Node
+	})
+	if diagnosis.HasConnectedGroup(others, voters/2+1) {
 		return nil
 	}
 	err := fmt.Errorf("%w: without this node, only %d of its %d voters would be healthy; run `lockstep status` for details",
-		ErrNoQuorum, others, voters)
+		ErrNoQuorum, len(others), voters)
+	if len(others) > voters/2 {
+		err = fmt.Errorf("%w without this node: %s; check the network between them", ErrNoQuorum, diagnosis.BrokenLinks(others)[0].Message)
+	}
 	if leader, _ := n.raft.Load().Leader(); leader != "" {
 		return fmt.Errorf("%w, and %w", err, ErrNeeded)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -32,6 +33,43 @@ func TestMayStopOnlyIfTheOthersAreAQuorum(t *testing.T) {
 		require.NoError(t, c.Node(leader).Replace(t.Context(), lost))
 		c.Await("the new disk to count", allMay)
 	})
+}
+
+func TestLeaderMayStopOnlyIfAQuorumIsConnected(t *testing.T) {
+	for name, tt := range map[string]struct {
+		nodes int
+		// cuts lists the links between followers that drop all packets in one direction.
+		cuts    [][2]int
+		mayStop bool
+	}{
+		"both directions":        {3, [][2]int{{0, 1}, {1, 0}}, false},
+		"one direction":          {3, [][2]int{{1, 0}}, false},
+		"one link of five nodes": {5, [][2]int{{0, 1}}, true},
+		"two pairs":              {5, [][2]int{{0, 2}, {0, 3}, {1, 2}, {1, 3}}, false},
+		"star":                   {5, [][2]int{{1, 2}, {1, 3}, {2, 3}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, nodestest.Config{Nodes: tt.nodes}, func(t *testing.T, c *nodestest.Cluster) {
+				leader, followers := c.Node(c.Leader()), c.Followers()
+				c.Await("a healthy cluster", func() bool { return leader.MayStop() == nil })
+				for _, cut := range tt.cuts {
+					c.Net().Cut(followers[cut[0]], followers[cut[1]])
+				}
+				for range 2 { // before and after the connections time out
+					err := leader.MayStop()
+					require.Equal(t, tt.mayStop, err == nil, err)
+					if err != nil {
+						require.ErrorIs(t, err, nodes.ErrNeeded)
+						require.ErrorContains(t, err, "cannot reach each other")
+					}
+					settle(c, time.Minute)
+				}
+				assert.Contains(t, c.Node(followers[tt.cuts[0][0]]).Status().GetUnreachableVoters(), followers[tt.cuts[0][1]])
+				c.Net().HealAll()
+				c.Await("the links to recover", func() bool { return leader.MayStop() == nil })
+			})
+		})
+	}
 }
 
 func TestOnlyVoterMayNeverStop(t *testing.T) {

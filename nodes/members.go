@@ -289,7 +289,7 @@ const requestTimeout = 15 * time.Second
 
 // connected reports whether node is the local node or a connected peer.
 func (n *Node) connected(node string) bool {
-	return node == n.cfg.Node || n.peers.Stats().Connected[node]
+	return node == n.cfg.Node || n.peers.IsConnected(node)
 }
 
 // responseTimeout is the time limit for a liveness check.

@@ -43,6 +43,7 @@ const (
 	Unreachable        Code = "unreachable"
 	Diverged           Code = "diverged"
 	AddressUnreachable Code = "address_unreachable"
+	PeerUnreachable    Code = "peer_unreachable"
 	NearLimit          Code = "near_limit"
 	HighLatency        Code = "high_latency"
 	MixedVersions      Code = "mixed_versions"
@@ -61,7 +62,8 @@ var nodeCodes = map[Code]Severity{
 var derivedCodes = map[Code]Severity{
 	NoQuorum: Critical, RoutesBroken: Critical,
 	Unreachable: Error, Diverged: Error,
-	AddressUnreachable: Warning, NearLimit: Warning, HighLatency: Warning, MixedVersions: Warning, FederationMismatch: Warning,
+	AddressUnreachable: Warning, PeerUnreachable: Warning,
+	NearLimit: Warning, HighLatency: Warning, MixedVersions: Warning, FederationMismatch: Warning,
 }
 
 // Severity returns the severity of all problems with this code.

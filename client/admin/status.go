@@ -81,6 +81,8 @@ type Status struct {
 	// waits for the leader before starting an election.
 	Distances        []Distance    `json:"distances,omitempty"`
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout_ns,omitempty"`
+	// UnreachableVoters lists the voters that the node cannot reach.
+	UnreachableVoters []string `json:"unreachable_voters,omitempty"`
 	// SplitBrain lists any split-brain conditions that the node has detected.
 	SplitBrain []SplitBrain `json:"split_brain,omitempty"`
 	// Capacity reports usage against each limit. It is empty if CountsHidden is set.

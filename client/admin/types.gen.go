@@ -149,6 +149,7 @@ func status(in *lockstepv1.Status) (out Status) {
 		}
 	}
 	out.HeartbeatTimeout = time.Duration(in.GetHeartbeatTimeoutNs())
+	out.UnreachableVoters = in.GetUnreachableVoters()
 	if list := in.GetSplitBrain(); len(list) > 0 {
 		out.SplitBrain = make([]SplitBrain, len(list))
 		for i := range list {

@@ -27,7 +27,8 @@ func Problems(c *lockstepv1.Cluster) (all health.Problems) {
 			}
 		}
 	}
-	all = slices.Concat(splitBrain(c), outage(c, all), all, noBackups(c), nearLimits(c), tooFar(c), versions(c))
+	all = slices.Concat(splitBrain(c), outage(c, all), all, BrokenLinks(HealthyVoters(c, all)),
+		noBackups(c), nearLimits(c), tooFar(c), versions(c))
 	all.Sort()
 	return all
 }

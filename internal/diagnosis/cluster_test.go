@@ -107,6 +107,16 @@ func TestProblemsFromComparingNodes(t *testing.T) {
 	}
 }
 
+func TestBrokenLinkIsReportedOnlyBetweenHealthyVoters(t *testing.T) {
+	c := reporting("n1", "", "", "", health.Unreachable)
+	for _, n := range c.Nodes[:3] {
+		n.Status.Quorum, n.Status.UnreachableVoters = true, []string{"n4"}
+	}
+	assert.False(t, Problems(c).Has(health.PeerUnreachable))
+	c.Nodes[2].Status.UnreachableVoters = []string{"n2"}
+	assert.Contains(t, fmt.Sprint(Problems(c)), "n2 and n3 cannot reach each other")
+}
+
 func TestExpiry(t *testing.T) {
 	assert.Empty(t, Expiry("x", today.AddDate(0, 0, 30), today))
 	assert.Equal(t, []string{"x expires in 7 hours, on " + today.Add(7*time.Hour).Format("2006-01-02 15:04 MST")},

@@ -163,6 +163,14 @@ func (l *link) fail(err error, pause time.Duration) {
 	l.signal()
 }
 
+// IsConnected reports whether there is an open connection to node.
+func (m *Manager) IsConnected(node string) bool {
+	m.mu.Lock()
+	l := m.links[node]
+	m.mu.Unlock()
+	return l != nil && l.current() != nil
+}
+
 // Rejection returns the reason that the last connection to node was rejected by either side. It
 // returns "" if the node is connected or unreachable.
 func (m *Manager) Rejection(node string) string {

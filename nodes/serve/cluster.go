@@ -112,19 +112,24 @@ func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Sta
 	return nil, "no response to " + s.id.Node
 }
 
-// ProbedStatus implements peerrpc.Responder. It waits for a quorum check for at most half of statusTimeout.
+// ProbedStatus implements peerrpc.Responder. It checks the quorum and the other voters for at most half of statusTimeout.
 func (s *Server) ProbedStatus() *lockstepv1.Status {
 	if s.raft == nil {
 		return nil
 	}
 	s.measure()
-	timer := s.clocks.Mono.NewTimer(s.statusTimeout() / 2)
+	late := make(chan struct{})
+	timer := s.clocks.Mono.AfterFunc(s.statusTimeout()/2, func() { close(late) })
 	defer timer.Stop()
+	proof := s.startProof()
+	unreachable := s.probeVoters(late)
 	select {
-	case <-s.startProof().done:
-	case <-timer.Chan():
+	case <-proof.done:
+	case <-late:
 	}
-	return s.Status()
+	st := s.Status()
+	st.UnreachableVoters = unreachable
+	return st
 }
 
 // silentLeader finds a leader that did not respond to this node but has a quorum according to another

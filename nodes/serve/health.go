@@ -2,6 +2,7 @@ package serve
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -71,6 +72,41 @@ func (s *Server) measure() <-chan struct{} {
 	return done
 }
 
+func (s *Server) otherVoters() (names []string) {
+	for _, v := range s.raft.Voters() {
+		if v.Node != s.id.Node {
+			names = append(names, v.Node)
+		}
+	}
+	return names
+}
+
+// probeVoters returns the voters that do not respond before late is closed. An open connection is not
+// enough, because it outlives a partition by several seconds. View requests are padded like votes, so
+// they also fail on a link that drops large packets.
+func (s *Server) probeVoters(late <-chan struct{}) (unreachable []string) {
+	voters := s.otherVoters()
+	type result struct {
+		node      string
+		responded bool
+	}
+	results := make(chan result, len(voters))
+	for _, node := range voters {
+		request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_View{View: &lockstepv1.ViewRequest{}}}
+		s.asker.Ask(node, request, func(r *lockstepv1.PeerReply) { results <- result{node, r != nil} })
+	}
+	unreachable = slices.Clone(voters)
+	for range voters {
+		select {
+		case r := <-results:
+			unreachable = slices.DeleteFunc(unreachable, func(node string) bool { return r.responded && node == r.node })
+		case <-late:
+			return unreachable
+		}
+	}
+	return unreachable
+}
+
 // await waits until done is closed, for at most timeout.
 func (s *Server) await(done <-chan struct{}, timeout time.Duration) {
 	timer := s.clocks.Mono.NewTimer(timeout)
@@ -113,6 +149,7 @@ func (s *Server) describeHealth(st *lockstepv1.Status) {
 	st.HeartbeatTimeoutNs = int64(s.heartbeatTimeout)
 	st.AuditLost = s.recentAuditLoss()
 	st.Problems = s.problems().Proto()
+	st.UnreachableVoters = slices.DeleteFunc(s.otherVoters(), s.peers.IsConnected)
 	h := &s.measurements
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -41,6 +41,7 @@ type Peers interface {
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
 	Admit(c peers.Client) (account *fairshare.Account, leave func(), rejected *lockstepv1.Problem)
 	Rejection(node string) string
+	IsConnected(node string) bool
 	DropRevoked()
 	Credentials() map[peers.Credential]int
 }

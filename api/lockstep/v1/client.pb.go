@@ -10896,6 +10896,9 @@ type Status struct {
 	AuditLost uint64 `protobuf:"varint,108,opt,name=audit_lost,json=auditLost,proto3" json:"audit_lost,omitempty"`
 	// The measured round-trip times to the other voters.
 	Distances []*Distance `protobuf:"bytes,109,rep,name=distances,proto3" json:"distances,omitempty"`
+	// The voters that this node is not connected to. In a Cluster, it also includes the voters that did
+	// not respond to a new probe.
+	UnreachableVoters []string `protobuf:"bytes,145,rep,name=unreachable_voters,json=unreachableVoters,proto3" json:"unreachable_voters,omitempty"`
 	// How long the node waits without a leader before it starts an election.
 	HeartbeatTimeoutNs int64 `protobuf:"varint,110,opt,name=heartbeat_timeout_ns,json=heartbeatTimeoutNs,proto3" json:"heartbeat_timeout_ns,omitempty"`
 	// The wall-clock time corresponding to log_time_ns, in Unix nanoseconds, or 0 if unknown.
@@ -11175,6 +11178,13 @@ func (x *Status) GetAuditLost() uint64 {
 func (x *Status) GetDistances() []*Distance {
 	if x != nil {
 		return x.Distances
+	}
+	return nil
+}
+
+func (x *Status) GetUnreachableVoters() []string {
+	if x != nil {
+		return x.UnreachableVoters
 	}
 	return nil
 }
@@ -16213,7 +16223,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x16\n" +
 	"\x06advice\x18\x05 \x01(\tR\x06advice\"\v\n" +
-	"\tGetStatus\"\xc4\v\n" +
+	"\tGetStatus\"\xf4\v\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -16250,7 +16260,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tdisk_free\x18k \x01(\x04H\x00R\bdiskFree\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"audit_lost\x18l \x01(\x04R\tauditLost\x123\n" +
-	"\tdistances\x18m \x03(\v2\x15.lockstep.v1.DistanceR\tdistances\x120\n" +
+	"\tdistances\x18m \x03(\v2\x15.lockstep.v1.DistanceR\tdistances\x12.\n" +
+	"\x12unreachable_voters\x18\x91\x01 \x03(\tR\x11unreachableVoters\x120\n" +
 	"\x14heartbeat_timeout_ns\x18n \x01(\x03R\x12heartbeatTimeoutNs\x12 \n" +
 	"\flog_clock_ns\x18o \x01(\x03R\n" +
 	"logClockNs\x12\x16\n" +
