@@ -28,6 +28,8 @@ type Config struct {
 	Epoch   uint64
 	// Version is the binary's name and version, shown in logs and status. It is optional.
 	Version string
+	// IsDevelopment turns off the warning about clusters that cannot tolerate a failure.
+	IsDevelopment bool
 	// Listen is the address that the node listens on.
 	Listen string
 	// Members maps the voters of a new cluster to their addresses. It includes this node and must

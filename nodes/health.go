@@ -10,6 +10,7 @@ import (
 	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/diagnosis"
+	"lockstep/internal/prose"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/transport"
 )
@@ -36,7 +37,27 @@ func (n *Node) Problems() health.Problems {
 	case !n.server.CaughtUp():
 		all.Add(health.Lagging, node, node+" has restarted and is catching up", "wait before you restart another node")
 	}
+	if leader == node { // a follower's member list may be stale
+		all = append(all, n.membershipWarnings()...)
+	}
 	all.Sort()
+	return all
+}
+
+// minTolerantVoters is the smallest number of voters that tolerates a failure.
+const minTolerantVoters = 3
+
+func (n *Node) membershipWarnings() (all health.Problems) {
+	var voters uint64
+	for _, m := range n.Members() {
+		if m.Voter || m.Joining { // a disk replacement does not call for another node
+			voters++
+		}
+	}
+	if voters < minTolerantVoters && !n.cfg.IsDevelopment {
+		all.Add(health.FewVoters, "", "the cluster has only "+prose.Count(voters, "voter")+" and cannot tolerate a node failure",
+			"run at least three voters: see `lockstep members add --help`")
+	}
 	return all
 }
 
@@ -120,7 +141,7 @@ func (n *Node) MayStop() error {
 			voters++
 		}
 	}
-	if voters == 1 || voters == 2 {
+	if voters > 0 && voters < minTolerantVoters {
 		return fmt.Errorf("%w without this node: %w", ErrNoQuorum, ErrFewVoters)
 	}
 	others := slices.DeleteFunc(diagnosis.HealthyVoters(cluster, diagnosis.Problems(cluster)), func(m *lockstepv1.Cluster_Node) bool {

@@ -31,6 +31,7 @@ const (
 	AuditFailing        Code = "audit_failing"
 	BackupFailing       Code = "backup_failing"
 	NoBackups           Code = "no_backups"
+	FewVoters           Code = "few_voters"
 	AdminListenerFailed Code = "admin_listener_failed"
 	RestartRequired     Code = "restart_required"
 	ConfigInvalid       Code = "config_invalid"
@@ -57,6 +58,7 @@ var nodeCodes = map[Code]Severity{
 	SplitBrain: Critical, ClusterInactive: Critical, ClusterRemoved: Critical,
 	DiskLow: Warning, DiskSlow: Warning, CertificateExpiring: Warning, AuditFailing: Warning, BackupFailing: Warning,
 	NoBackups: Warning, AdminListenerFailed: Warning, RestartRequired: Warning, ConfigInvalid: Warning,
+	FewVoters: Warning,
 }
 
 var derivedCodes = map[Code]Severity{

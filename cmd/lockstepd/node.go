@@ -21,6 +21,7 @@ import (
 	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/internal/version"
 	"lockstep/cmd/lockstepd/internal/adminserver"
+	"lockstep/cmd/lockstepd/internal/dev"
 	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/cmd/lockstepd/internal/metrics"
 	"lockstep/cmd/lockstepd/internal/otlp"
@@ -215,6 +216,7 @@ func nodeConfig(s *nodeconfig.Settings) nodes.Config {
 	cfg.Federation = s.Federation
 	cfg.AlertsIgnore = s.Alerts.Ignore
 	cfg.Version = version.Agent("lockstepd")
+	cfg.IsDevelopment = os.Getenv(dev.EnvNode) != ""
 	cfg.Shares = sharesFor(heapLimit())
 	cfg.Listen = s.Listen
 	cfg.Address = s.AdvertiseAddress()

@@ -13,6 +13,9 @@ import (
 	"lockstep/internal/localcluster"
 )
 
+// EnvNode is an environment variable that tells a node that it was started by `lockstepd dev`.
+const EnvNode = "LOCKSTEP_DEV_NODE"
+
 const (
 	// minBackoff and maxBackoff limit the delay before a child is restarted. The delay doubles with each restart.
 	minBackoff = 250 * time.Millisecond
@@ -83,7 +86,9 @@ func (c *child) runOnce(ctx context.Context) (exitcode.Code, error) {
 		c.mu.Unlock()
 		return exitcode.OK, nil //nolint:nilerr // shutting down
 	}
-	process, err := localcluster.StartProcess(localcluster.Command{Path: c.path, Args: c.args, Line: c.output.line})
+	process, err := localcluster.StartProcess(localcluster.Command{
+		Path: c.path, Args: c.args, Env: []string{EnvNode + "=1"}, Line: c.output.line,
+	})
 	c.process = process
 	c.mu.Unlock()
 	if err != nil {

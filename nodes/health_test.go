@@ -1,0 +1,28 @@
+package nodes_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/api/health"
+	"lockstep/nodes"
+	"lockstep/nodes/nodestest"
+)
+
+func TestFewVotersWarning(t *testing.T) {
+	for _, isDevelopment := range []bool{false, true} {
+		cfg := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.IsDevelopment = isDevelopment }}
+		inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+			leader := c.Node(c.Leader())
+			awaitVote(c, c.Leader())
+			assert.False(t, leader.Problems().Has(health.FewVoters))
+			for _, follower := range c.Followers() {
+				require.NoError(t, leader.Demote(t.Context(), follower))
+				assert.Equal(t, !isDevelopment, leader.Problems().Has(health.FewVoters))
+				assert.Equal(t, health.OK, leader.Problems().State())
+			}
+		})
+	}
+}
