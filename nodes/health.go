@@ -9,6 +9,7 @@ import (
 
 	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/internal/diagnosis"
 	"lockstep/internal/prose"
 	"lockstep/nodes/group/raftwire"
@@ -49,7 +50,9 @@ const minTolerantVoters = 3
 
 func (n *Node) membershipWarnings() (all health.Problems) {
 	var voters uint64
+	var addresses []string
 	for _, m := range n.Members() {
+		addresses = append(addresses, m.Address)
 		if m.Voter || m.Joining { // a disk replacement does not call for another node
 			voters++
 		}
@@ -57,6 +60,12 @@ func (n *Node) membershipWarnings() (all health.Problems) {
 	if voters < minTolerantVoters && !n.cfg.IsDevelopment {
 		all.Add(health.FewVoters, "", "the cluster has only "+prose.Count(voters, "voter")+" and cannot tolerate a node failure",
 			"run at least three voters: see `lockstep members add --help`")
+	}
+	table := n.server.Routes()
+	hasOtherClusters := table != nil && table.Confirmed && !table.Removed() && len(table.Clusters.Names()) > 1
+	if hasOtherClusters && !slices.Equal(table.Self().Addresses, routes.PublishedAddresses(addresses)) {
+		all.Add(health.StaleAddresses, "", "the federation has outdated node addresses for cluster "+n.cfg.Cluster,
+			"run `lockstep routes sync` so that clients of the other clusters can reach it")
 	}
 	return all
 }

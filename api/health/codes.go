@@ -32,6 +32,7 @@ const (
 	BackupFailing       Code = "backup_failing"
 	NoBackups           Code = "no_backups"
 	FewVoters           Code = "few_voters"
+	StaleAddresses      Code = "stale_addresses"
 	AdminListenerFailed Code = "admin_listener_failed"
 	RestartRequired     Code = "restart_required"
 	ConfigInvalid       Code = "config_invalid"
@@ -58,7 +59,7 @@ var nodeCodes = map[Code]Severity{
 	SplitBrain: Critical, ClusterInactive: Critical, ClusterRemoved: Critical,
 	DiskLow: Warning, DiskSlow: Warning, CertificateExpiring: Warning, AuditFailing: Warning, BackupFailing: Warning,
 	NoBackups: Warning, AdminListenerFailed: Warning, RestartRequired: Warning, ConfigInvalid: Warning,
-	FewVoters: Warning,
+	FewVoters: Warning, StaleAddresses: Warning,
 }
 
 var derivedCodes = map[Code]Severity{

@@ -147,3 +147,8 @@ func ValidateName(of, name string) error {
 	}
 	return nil
 }
+
+// PublishedAddresses returns the value of Cluster.Addresses for a cluster whose members have these addresses.
+func PublishedAddresses(members []string) []string {
+	return slices.Sorted(slices.Values(members[:min(len(members), MaxAddresses)]))
+}

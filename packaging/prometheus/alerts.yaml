@@ -109,7 +109,7 @@ groups:
           description: 'The node will halt when the disk is full.'
           runbook: docs/troubleshoot/alerts.md#lockstepdiskfull
       - alert: LockstepNodeProblem
-        expr: lockstep_problem{code=~"audit_failing|backup_failing|cluster_removed|config_invalid|restart_required"} == 1
+        expr: lockstep_problem{code=~"audit_failing|backup_failing|cluster_removed|config_invalid|restart_required|stale_addresses"} == 1
         for: 5m
         labels:
           severity: warning

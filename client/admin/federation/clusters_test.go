@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/health"
 	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin/federation"
@@ -64,6 +65,17 @@ func TestSlotsRebalanceOnAddAndRemove(t *testing.T) {
 			path := fmt.Sprint("/orders/", i)
 			require.Equal(t, fmt.Sprint(i), b.get(b.routes().Find(path).Cluster, path))
 		}
+	})
+}
+
+func TestChangedMembersAreReportedUntilSync(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		leader := b.Clusters["b"].Node(b.Clusters["b"].Leader())
+		require.False(t, leader.Problems().Has(health.StaleAddresses))
+		require.NoError(t, leader.AddReplica(t.Context(), "added", "added:1"))
+		require.True(t, leader.Problems().Has(health.StaleAddresses))
+		require.NoError(t, b.sync("a"))
+		require.False(t, leader.Problems().Has(health.StaleAddresses))
 	})
 }
 

@@ -133,7 +133,8 @@ func (s *Status) failures() error {
 	for _, m := range s.Clusters {
 		if errors.Is(m.Err, client.ErrUnavailable) {
 			errs = append(errs, fmt.Errorf("%w; if it is permanently lost, restore it or start an empty cluster named %s; "+
-				"if it has new addresses, pass one to `lockstep routes activate` with --address", m.Err, m.Name))
+				"if it was restored at new addresses, pass one to `lockstep routes activate` with --address; "+
+				"if its nodes were replaced, run `lockstep routes sync --cluster %[2]s --endpoints NEW_ADDRESS`", m.Err, m.Name))
 		} else {
 			errs = append(errs, m.Err)
 		}
@@ -147,15 +148,15 @@ func (o *Operator) noteIdentity(ctx context.Context, c *cluster) error {
 	if err := c.checkCurrent(old); err != nil {
 		return err
 	}
-	state, err := c.admin.Cluster(ctx)
+	members, err := c.admin.ListMembers(ctx) // the cluster status is cached, and could predate a change
 	if err := cmp.Or(c.wrap(err), c.checkUnchanged()); err != nil {
 		return err
 	}
 	next := routes.Cluster{Name: c.name, Epoch: c.table.Self().Epoch, Revision: old.Revision + 1, FormerAddresses: old.FormerAddresses}
-	for _, n := range state.Nodes[:min(len(state.Nodes), routes.MaxAddresses)] {
-		next.Addresses = append(next.Addresses, n.Address)
+	for _, m := range members {
+		next.Addresses = append(next.Addresses, m.Address)
 	}
-	slices.Sort(next.Addresses)
+	next.Addresses = routes.PublishedAddresses(next.Addresses)
 	if len(next.Addresses) == 0 {
 		next.Addresses = old.Addresses
 	}

@@ -53,6 +53,7 @@ func NewRoutes(s *federation.Status, prefix string, explain func(error) string) 
 	for _, m := range s.Clusters {
 		silent[m.Name] = m.Err != nil
 		v.addCluster(m, explain)
+		v.checkAddresses(m, s.Clusters)
 	}
 	unserved := s.Unserved()
 	var ownerless []string
@@ -82,7 +83,8 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 	case m.Err != nil:
 		state = noResponse
 		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
-			`start its nodes. If it is permanently lost, see docs/operate/sharding.md to restore it`)
+			"start its nodes. If they were replaced, run `lockstep routes sync --cluster "+prose.ShellArg(m.Name, "CLUSTER")+
+				" --endpoints NEW_ADDRESS`. If it is permanently lost, see docs/operate/sharding.md to restore it")
 	case !m.Table.Confirmed:
 		state = "inactive"
 		v.Problems.Add(health.ClusterInactive, "", "cluster "+m.Name+" is inactive and is not serving any paths",
@@ -95,6 +97,19 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 	v.Clusters = append(v.Clusters, RoutesCluster{m.Name, state, nonNil(m.Addresses)})
 	if m.Drain.Number != 0 {
 		v.Drains = append(v.Drains, m.Drain)
+	}
+}
+
+// checkAddresses warns if m missed a sync that updated another cluster's addresses.
+func (v *Routes) checkAddresses(m federation.Member, all []federation.Member) {
+	if m.Err != nil || !m.Table.Confirmed {
+		return
+	}
+	for _, other := range all {
+		if entry, found := m.Table.Clusters.Find(other.Name); found && !slices.Equal(entry.Addresses, other.Addresses) {
+			v.Problems.Add(health.StaleAddresses, "", "cluster "+m.Name+" has outdated node addresses for cluster "+other.Name,
+				"run `lockstep routes sync`")
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +14,7 @@ import (
 	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/prose"
 )
 
 var (
@@ -95,4 +97,18 @@ func changeError(err error) error {
 		return fmt.Errorf("%w: %w", errNoMajority, err)
 	}
 	return err
+}
+
+// adviseRoutesSync reminds the operator to publish changed addresses, because clusters never contact
+// each other. The command names the new endpoints, since the old ones may be gone by the time it runs.
+func adviseRoutesSync(out cli.Output, c *client.Client, members []client.Member) {
+	if !c.Federated() {
+		return
+	}
+	var addresses []string
+	for _, m := range members {
+		addresses = append(addresses, prose.ShellArg(m.Address, "ADDRESS"))
+	}
+	out.Notef("once the change is complete, update the federation's node addresses: lockstep routes sync --cluster %s --endpoints %s",
+		prose.ShellArg(c.Home().Name(), "CLUSTER"), strings.Join(addresses, ","))
 }

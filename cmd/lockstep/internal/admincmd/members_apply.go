@@ -49,7 +49,12 @@ The command is idempotent. If it is interrupted, run it again.`,
 			return err
 		}
 		defer c.Close()
-		return changeError((&reconciler{admin: admin.New(c), out: out, wanted: wanted, allowFew: *yes}).run(cmd.Context(), *noWait))
+		r := &reconciler{admin: admin.New(c), out: out, wanted: wanted, allowFew: *yes}
+		if err := r.run(cmd.Context(), *noWait); err != nil {
+			return changeError(err)
+		}
+		adviseRoutesSync(out, c, wanted)
+		return nil
 	}
 	return cmd
 }

@@ -127,6 +127,7 @@ func changeCommand(
 		if err != nil {
 			return err
 		}
+		adviseRoutesSync(out, c, nodesOf(members))
 		return adviseOnVoters(out, members)
 	})
 	return cmd
@@ -198,9 +199,11 @@ Move one node at a time. Never start a copy of a data directory while the origin
 				if force {
 					set = admin.New(c).ForceMemberAddress
 				}
-				if _, err := set(ctx, node, address); err != nil {
+				members, err := set(ctx, node, address)
+				if err != nil {
 					return changeError(err)
 				}
+				defer adviseRoutesSync(out, c, nodesOf(members))
 				return render.Fprintf(out.Stdout,
 					`Cluster %s now expects %s at %s. Set "advertise" to this address and start the node with its existing data directory.
 Also update the endpoints in your client configuration. Running clients discover the new address automatically.

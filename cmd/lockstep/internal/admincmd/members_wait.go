@@ -52,6 +52,7 @@ func changeAndWait(
 	if err != nil {
 		return changeError(err)
 	}
+	defer adviseRoutesSync(out, c, nodesOf(members))
 	if m, _ := memberOf(members, node); !g.met(m) || !m.Connected {
 		if err := render.Fprintf(out.Stdout, "%s\n", render.Lines(next)); err != nil || noWait {
 			return err
