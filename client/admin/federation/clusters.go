@@ -3,6 +3,7 @@ package federation
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"lockstep/api/routes"
@@ -42,7 +43,8 @@ func (o *Operator) checkUnused(ctx context.Context, federation string) error {
 	v.extend(ctx)
 	for _, n := range v.nodes {
 		if n.federation == federation && n.table != nil && len(n.table.Routes) > 0 {
-			return reject("federation %s already exists on cluster %s: restart the nodes of %s with the setting federation: %[1]s",
+			return reject("federation %s already exists on cluster %s: choose another name. "+
+				"If %s is a member that lost its routes, restart its nodes with the setting federation: %[1]s",
 				federation, n.name, o.home.Name())
 		}
 	}
@@ -59,6 +61,11 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 		return "", err
 	}
 	c, err := o.dialAddresses(ctx, addresses...)
+	if standalone, found := errors.AsType[*standaloneError](err); found {
+		return "", reject("cluster %s is standalone and cannot be added, because its data cannot be merged into the federation. "+
+			"Do not set the federation option on a cluster that is in use: it would stop serving. "+
+			"Add a new, empty cluster that has the option from its first start", standalone.cluster)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -79,6 +79,17 @@ func TestChangedMembersAreReportedUntilSync(t *testing.T) {
 	})
 }
 
+func TestAddDoesNotAdviseDeactivatingAStandaloneCluster(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		standalone := nodestest.Start(t, nodestest.Config{Name: "billing", Nodes: 1, Beside: b.Clusters["a"].Cluster})
+		standalone.Leader()
+		_, err := b.Operator.Add(t.Context(), standalone.Addresses(), federation.SyncOptions{})
+		require.ErrorIs(t, err, client.ReasonRoutes)
+		require.ErrorContains(t, err, "billing is standalone and cannot be added")
+		require.NotContains(t, err.Error(), "restart")
+	})
+}
+
 func TestNoMoveToRemovedCluster(t *testing.T) {
 	for _, phase := range phases {
 		withFixture(t, func(t *testing.T, b *fixture) {

@@ -21,6 +21,16 @@ func (e *ClusterError) Error() string {
 // Unwrap returns Err.
 func (e *ClusterError) Unwrap() error { return e.Err }
 
+// standaloneError is returned for a cluster that should be in a federation but has no routing table.
+type standaloneError struct{ cluster, federation string }
+
+func (e *standaloneError) Error() string { return e.Unwrap().Error() }
+
+func (e *standaloneError) Unwrap() error {
+	return reject("cluster %s has no routes and is serving every path: check the address. If it is a member that lost its routes, "+
+		"restart its nodes with the setting federation: %s, which takes it out of service until it is activated", e.cluster, e.federation)
+}
+
 // BusyError is returned when a range could not be moved because its locks were still in use. The
 // source cluster resumes serving the range.
 type BusyError struct{ Step }

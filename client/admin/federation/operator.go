@@ -151,8 +151,7 @@ func (c *cluster) fetch(ctx context.Context, federation string) error {
 	case table == nil && federation == "":
 		return reject("cluster %s is not part of a federation: run `lockstep routes init` first", c.client.Name())
 	case table == nil:
-		return reject("cluster %s has no routes and is serving every path: restart its nodes with the setting federation: %s",
-			c.client.Name(), federation)
+		return &standaloneError{cluster: c.client.Name(), federation: federation}
 	case federation != "" && table.Federation != federation:
 		return reject("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, federation)
 	case table.Cluster != c.client.Name():
