@@ -124,7 +124,7 @@ inspect its newest backup, or "-" to read from standard input.`,
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		saved, state, err := readBackup(args[0])
+		saved, state, err := readBackup(args[0], "" /* cluster */)
 		if err != nil {
 			return err
 		}
@@ -134,10 +134,14 @@ inspect its newest backup, or "-" to read from standard input.`,
 	return cmd
 }
 
-// readBackup reads and verifies a backup file. For a directory, it reads the newest backup there.
-func readBackup(file string) (saved backupfiles.Saved, s recovery.State, err error) {
+// readBackup reads and verifies a backup file. For a directory, it reads the newest backup of the
+// cluster, which may be empty if the directory is not shared.
+func readBackup(file, cluster string) (saved backupfiles.Saved, s recovery.State, err error) {
 	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
-		file, err = backupfiles.Newest(file)
+		file, err = backupfiles.Newest(file, cluster)
+		if errors.Is(err, backupfiles.ErrSeveralClusters) || errors.Is(err, backupfiles.ErrOtherCluster) {
+			return saved, s, usagef("%w", err)
+		}
 		if err != nil {
 			return saved, s, err
 		}

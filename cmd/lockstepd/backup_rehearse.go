@@ -30,7 +30,7 @@ func (f *restoreFlags) dryRun(file string, stdout io.Writer) error {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	saved, state, err := readBackup(file)
+	saved, state, err := readBackup(file, "" /* cluster */)
 	if err != nil {
 		return err
 	}

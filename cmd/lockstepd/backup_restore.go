@@ -122,7 +122,8 @@ func backupRestoreCommand(stdout, stderr io.Writer) *cobra.Command {
 		Use:   "restore FILE | DIRECTORY | -",
 		Short: "Restore a cluster from a backup",
 		Long: `Restore a backup into the empty data directory of one stopped node. Start that node first, then
-start the other members with empty data directories. Pass a directory to restore its newest backup.
+start the other members with empty data directories. Pass a directory to restore the configured
+cluster's newest backup.
 
 Changes made after the backup are lost, but fencing tokens keep increasing. Stop the old nodes and
 their lock holders before you restore. To test a backup while the cluster is running, use
@@ -177,7 +178,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file s
 		return offlineDirectoryError(err)
 	}
 	_, missing := os.Stat(s.Data)
-	saved, state, err := readBackup(file)
+	saved, state, err := readBackup(file, s.Cluster)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -152,9 +153,17 @@ func timeOf(name, series string) (time.Time, bool) {
 	return at, ours && whole && err == nil
 }
 
-// Newest returns the most recent backup in a directory across all series, based on the timestamp in
-// the file name. Ties are broken by log index.
-func Newest(directory string) (file string, err error) {
+// ErrOtherCluster is returned by Newest if all backups are from other clusters.
+var ErrOtherCluster = errors.New("the directory only has backups of other clusters")
+
+// ErrSeveralClusters is returned by Newest if it cannot tell which cluster's backup is wanted.
+var ErrSeveralClusters = errors.New("the directory has backups of several clusters")
+
+// Newest returns a cluster's most recent backup in a directory across all series, based on the
+// timestamp in the file name. Ties are broken by log index. cluster may be empty if all backups are
+// from the same cluster.
+func Newest(directory, cluster string) (file string, err error) {
+	clusters := map[string]bool{}
 	entries, err := os.ReadDir(directory)
 	var latest time.Time
 	for _, e := range entries {
@@ -164,14 +173,36 @@ func Newest(directory string) (file string, err error) {
 			continue
 		}
 		path := filepath.Join(directory, e.Name())
-		if at.After(latest) || at.Equal(latest) && headerOf(path).Index > headerOf(file).Index {
+		h := headerOf(path)
+		if h.Cluster != "" {
+			clusters[h.Cluster] = true
+		}
+		if cluster != "" && !mayBelongTo(cluster, e.Name(), h) {
+			continue
+		}
+		if at.After(latest) || at.Equal(latest) && h.Index > headerOf(file).Index {
 			file, latest = path, at
 		}
 	}
-	if file == "" && err == nil {
-		err = fmt.Errorf("%s contains no backup files (expected names like orders-20260501T030000Z.backup)", directory)
+	names := slices.Sorted(maps.Keys(clusters))
+	switch {
+	case err != nil:
+		return "", err
+	case cluster == "" && len(names) > 1:
+		return "", fmt.Errorf("%s: %w, %q: specify a file", directory, ErrSeveralClusters, names)
+	case file == "" && len(names) > 0:
+		return "", fmt.Errorf("%s: %w: found %q, but the configuration is for %q", directory, ErrOtherCluster, names, cluster)
+	case file == "":
+		return "", fmt.Errorf("%s contains no backup files (expected names like orders-20260501T030000Z.backup)", directory)
 	}
-	return file, err
+	return file, nil
+}
+
+// mayBelongTo reports whether a file could be a backup of the cluster. The name alone is ambiguous,
+// because cluster names can contain dashes. The header alone may be damaged, and skipping such a file
+// would silently restore older data.
+func mayBelongTo(cluster, name string, h backup.Header) bool {
+	return h.Cluster == cluster || strings.HasPrefix(name, cluster+"-") && !strings.HasPrefix(name, h.Cluster+"-")
 }
 
 // headerOf returns as much of a backup's header as can be read, even if another version wrote it.

@@ -113,7 +113,7 @@ func TestMissingParentDir(t *testing.T) {
 
 func TestNewestBackupOfAnySeries(t *testing.T) {
 	dir, at := t.TempDir(), time.Date(2026, 5, 1, 3, 0, 0, 0, time.UTC)
-	_, err := Newest(dir)
+	_, err := Newest(dir, "")
 	require.ErrorContains(t, err, "contains no backup file")
 	for _, name := range []string{
 		Name("orders-n1", at), Name("orders", at.Add(time.Hour)), Name("a", at),
@@ -121,9 +121,32 @@ func TestNewestBackupOfAnySeries(t *testing.T) {
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
-	newest, err := Newest(dir)
+	newest, err := Newest(dir, "")
 	require.NoError(t, err)
 	assert.Equal(t, filepath.Join(dir, Name("orders", at.Add(time.Hour))), newest)
+}
+
+func TestNewestBackupInSharedDirectory(t *testing.T) {
+	dir, at := t.TempDir(), time.Date(2026, 5, 1, 3, 0, 0, 0, time.UTC)
+	files := map[string]string{}
+	for i, cluster := range []string{"orders", "orders-eu", "billing"} {
+		saved, err := Add(dir, cluster+"-n1", at.Add(time.Duration(i)*time.Minute), func(w io.Writer) error {
+			return backup.Write(w, backup.Header{Cluster: cluster}, engine.New(engine.DefaultConfig(1)).View())
+		})
+		require.NoError(t, err)
+		files[cluster] = saved.File
+	}
+	files["billing"] = filepath.Join(dir, Name("billing-n1", at.Add(time.Hour)))
+	require.NoError(t, os.WriteFile(files["billing"], []byte("damaged, but must not be skipped"), 0o600))
+	for cluster, want := range files {
+		newest, err := Newest(dir, cluster)
+		require.NoError(t, err)
+		assert.Equal(t, want, newest)
+	}
+	_, err := Newest(dir, "")
+	require.ErrorIs(t, err, ErrSeveralClusters)
+	_, err = Newest(dir, "users")
+	require.ErrorIs(t, err, ErrOtherCluster)
 }
 
 func TestPruneRemovesOnlyOldFilesOfItsSeries(t *testing.T) {
@@ -278,7 +301,7 @@ func TestArrivingRangesAreSavedWithoutDisplacingOlderBackups(t *testing.T) {
 		regular, began := names(t, dir), time.Now()
 		require.Len(t, regular, 2)
 		check := func(token uint64, when string) {
-			newest, err := Newest(dir)
+			newest, err := Newest(dir, "")
 			require.NoError(t, err)
 			assert.Equal(t, token, headerOf(newest).LastToken, when)
 			assert.ElementsMatch(t, []string{regular[0], regular[1], filepath.Base(newest)}, names(t, dir), when)
