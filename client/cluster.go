@@ -184,6 +184,9 @@ func (c *Cluster) Members() []Member {
 	return members
 }
 
+// Endpoints returns the addresses that the client was given for this cluster.
+func (c *Cluster) Endpoints() []string { return slices.Clone(c.known()) }
+
 func (c *Cluster) newOwner() OwnerID { return OwnerID(c.lastOwner.Add(1)) }
 
 // now reads the monotonic, boot and wall clocks.

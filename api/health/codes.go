@@ -41,6 +41,7 @@ const (
 // Problems that are derived from the status of several nodes or clusters.
 const (
 	NoQuorum           Code = "no_quorum"
+	NoClusterData      Code = "no_cluster_data"
 	RoutesBroken       Code = "routes_broken"
 	Unreachable        Code = "unreachable"
 	Diverged           Code = "diverged"
@@ -63,7 +64,7 @@ var nodeCodes = map[Code]Severity{
 }
 
 var derivedCodes = map[Code]Severity{
-	NoQuorum: Critical, RoutesBroken: Critical,
+	NoQuorum: Critical, NoClusterData: Critical, RoutesBroken: Critical,
 	Unreachable: Error, Diverged: Error,
 	AddressUnreachable: Warning, PeerUnreachable: Warning,
 	NearLimit: Warning, HighLatency: Warning, MixedVersions: Warning, FederationMismatch: Warning,

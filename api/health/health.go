@@ -95,13 +95,17 @@ const (
 	Degraded State = "DEGRADED"
 	// Down means that locks are unavailable or unsafe.
 	Down State = "DOWN"
+	// Unknown means that only nodes without data responded. The other nodes may be serving.
+	Unknown State = "UNKNOWN"
 )
 
 // State returns the state of a cluster with these problems.
 func (all Problems) State() State {
 	switch {
-	case len(all.WithSeverity(Critical)) > 0:
+	case len(all.WithSeverity(Critical).Without(NoClusterData)) > 0:
 		return Down
+	case all.Has(NoClusterData):
+		return Unknown
 	case len(all.WithSeverity(Warning)) < len(all):
 		return Degraded
 	default:

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/serve"
@@ -61,7 +62,8 @@ func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.
 	f.TraceContext = traceContext(c.header)
 	retry := serve.Retry{Clock: c.conn.clock, Deadline: c.conn.clock.Now().Add(retryDeadline)}
 	answer, err := retry.Do(ctx, func(bool) (*lockstepv1.NodeFrame, error) { return c.attempt(ctx, f) })
-	if codeOf(err) == lockstepv1.Code_CODE_NO_LEADER { // force a reconnect so that a load balancer can pick another node
+	// Force a reconnect so that a load balancer can pick another node.
+	if codeOf(err) == lockstepv1.Code_CODE_NO_LEADER || health.State(answer.GetCluster().GetHealth()) == health.Unknown {
 		c.conn.closeAfter(&c.out, c.out.multiplexed)
 	}
 	doubt, inDoubt := errors.AsType[*serve.InDoubtError](err)

@@ -20,6 +20,9 @@ const (
 
 // Problems returns a cluster's problems, most severe first. The caller must determine c.Leader beforehand.
 func Problems(c *lockstepv1.Cluster) (all health.Problems) {
+	if unknown := noClusterData(c); unknown != nil {
+		return unknown
+	}
 	for _, n := range c.GetNodes() {
 		for _, p := range nodeProblems(c, n) {
 			if !slices.Contains(all, p) {
@@ -35,7 +38,7 @@ func Problems(c *lockstepv1.Cluster) (all health.Problems) {
 
 // Summary describes a cluster with the given problems in one line.
 func Summary(c *lockstepv1.Cluster, all health.Problems) string {
-	if all.State() == health.Down {
+	if len(all.WithSeverity(health.Critical)) > 0 {
 		return all[0].Message
 	}
 	up := 0

@@ -117,6 +117,20 @@ func TestBrokenLinkIsReportedOnlyBetweenHealthyVoters(t *testing.T) {
 	assert.Contains(t, fmt.Sprint(Problems(c)), "n2 and n3 cannot reach each other")
 }
 
+func TestEmptyNodeDoesNotReportAnOutage(t *testing.T) {
+	const empty, unreachable = health.NotJoined, health.Unreachable
+	state := func(collector string, codes ...health.Code) health.State {
+		c := reporting("", codes...)
+		c.Node = collector
+		return Problems(c).State()
+	}
+	assert.Equal(t, health.Unknown, state("", empty), "it has no member list")
+	assert.Equal(t, health.Unknown, state("n1", empty, unreachable, unreachable))
+	assert.Equal(t, health.Down, state("", empty, unreachable, unreachable), "the client tried the others")
+	assert.Equal(t, health.Down, state("n1", empty, empty, unreachable))
+	assert.Equal(t, health.Down, state("n1", empty, health.NoLeader, unreachable))
+}
+
 func TestExpiry(t *testing.T) {
 	assert.Empty(t, Expiry("x", today.AddDate(0, 0, 30), today))
 	assert.Equal(t, []string{"x expires in 7 hours, on " + today.Add(7*time.Hour).Format("2006-01-02 15:04 MST")},

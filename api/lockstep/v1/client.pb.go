@@ -10642,7 +10642,7 @@ type Cluster struct {
 	Nodes  []*Cluster_Node `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// All node and cluster problems, most severe first.
 	Problems []*HealthProblem `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
-	// "OK", "DEGRADED" or "DOWN".
+	// "OK", "DEGRADED" or "DOWN", or "UNKNOWN" if the responding node has no cluster data: ask another node.
 	Health string `protobuf:"bytes,6,opt,name=health,proto3" json:"health,omitempty"`
 	// One line, such as "2 of 3 nodes are up (leader: n1)".
 	Summary       string `protobuf:"bytes,7,opt,name=summary,proto3" json:"summary,omitempty"`

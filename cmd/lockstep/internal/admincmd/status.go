@@ -34,10 +34,11 @@ Use --wait during a rolling restart to wait until every member has caught up.`,
   OK         all nodes are serving, possibly with warnings
   DEGRADED   the cluster is available, but at least one node is not
   DOWN       the cluster is unavailable or has a split brain
+  UNKNOWN    only nodes with an empty data directory were found
 
 Exit Codes:
   0    OK or DEGRADED
-  69   the cluster is unavailable, or --wait timed out
+  69   the cluster is unavailable, its health is unknown, or --wait timed out
   70   split brain detected`),
 		Example: `  lockstep status
   lockstep status --capacity
@@ -93,7 +94,7 @@ Exit Codes:
 			if splitBrain(cluster) {
 				return cli.ExitError(cli.ExitSplitBrain)
 			}
-			if cluster.Problems.Has(health.NoQuorum) || *wait == 0 && cluster.Health == health.Down {
+			if cluster.Problems.Has(health.NoQuorum) || cluster.Health == health.Unknown || *wait == 0 && cluster.Health == health.Down {
 				return cli.ExitError(cli.ExitUnavailable)
 			}
 			if len(missing) > 0 {

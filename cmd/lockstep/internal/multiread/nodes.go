@@ -26,34 +26,66 @@ func Nodes(ctx context.Context, c *client.Cluster) []render.Node {
 
 // NodesWithin is like Nodes, with a timeout for each node.
 func NodesWithin(ctx context.Context, c *client.Cluster, timeout time.Duration) []render.Node {
-	members := c.Members()
-	if len(members) == 0 { // the connected node has no member list yet
+	nodes := Statuses(ctx, c, c.Members(), timeout)
+	if len(nodes) == 0 { // the connected node has no member list yet
 		if status, err := admin.New(c).Status(ctx, ""); err == nil {
-			return []render.Node{{Node: status.Node, Status: &status}}
+			nodes = []render.Node{{Node: status.Node, Status: &status}}
 		}
 	}
-	nodes := Statuses(ctx, c, members, timeout)
 	AskThroughEndpoint(ctx, c, nodes, timeout)
-	// A node that lost its disk may report an outdated bootstrap member list. Use the list from the node
-	// with the highest log position.
+	// A node that lost its disk reports its configured member list, which may be outdated or empty.
+	members := newestMembers(nodes)
+	if len(members) == 0 {
+		members = membersAtEndpoints(ctx, c, nodes, timeout)
+	}
+	if len(members) == 0 {
+		return nodes
+	}
+	nodes = slices.DeleteFunc(nodes, func(n render.Node) bool {
+		return !hasData(n) && !slices.ContainsFunc(members, func(m client.Member) bool { return n.Node == m.Node && n.Address == m.Address })
+	})
+	missing := slices.DeleteFunc(slices.Clone(members), func(m client.Member) bool {
+		return slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == m.Node })
+	})
+	nodes = append(nodes, Statuses(ctx, c, missing, timeout)...)
+	slices.SortFunc(nodes, func(a, b render.Node) int { return cmp.Compare(a.Node, b.Node) })
+	return nodes
+}
+
+func hasData(n render.Node) bool { return n.Status != nil && n.Status.ClusterID != "" }
+
+// newestMembers returns the member list of the node with the highest log position, ignoring empty nodes.
+func newestMembers(nodes []render.Node) []client.Member {
 	newest := new(admin.Status)
 	for _, n := range nodes {
-		if n.Status != nil && n.Status.Position.Compare(newest.Position) > 0 {
+		if hasData(n) && n.Status.Position.Compare(newest.Position) > 0 {
 			newest = n.Status
 		}
 	}
-	if len(newest.Members) == 0 {
-		return nodes
-	}
-	in := func(m client.Member) bool {
-		return slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == m.Node })
-	}
-	nodes = append(nodes, Statuses(ctx, c, slices.DeleteFunc(slices.Clone(newest.Members), in), timeout)...)
-	nodes = slices.DeleteFunc(nodes, func(n render.Node) bool {
-		return n.Status == nil && !slices.ContainsFunc(newest.Members, func(m client.Member) bool { return n.Node == m.Node })
+	return newest.Members
+}
+
+// membersAtEndpoints asks the client's other endpoints for the member list, and returns the first
+// one from a node with data.
+func membersAtEndpoints(ctx context.Context, c *client.Cluster, asked []render.Node, timeout time.Duration) []client.Member {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	endpoints := slices.DeleteFunc(c.Endpoints(), func(endpoint string) bool {
+		return slices.ContainsFunc(asked, func(n render.Node) bool { return n.Address == endpoint })
 	})
-	slices.SortFunc(nodes, func(a, b render.Node) int { return cmp.Compare(a.Node, b.Node) })
-	return nodes
+	responses := make(chan admin.Status, len(endpoints))
+	for _, endpoint := range endpoints {
+		go func() {
+			status, _ := admin.New(c).Status(ctx, endpoint) // an unreachable node is skipped like an empty one
+			responses <- status
+		}()
+	}
+	for range endpoints {
+		if status := <-responses; status.ClusterID != "" && len(status.Members) > 0 {
+			return status.Members
+		}
+	}
+	return nil
 }
 
 // Statuses requests the status of the given members concurrently.

@@ -1,12 +1,21 @@
 package multiread
 
 import (
+	"math/rand/v2"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
+	"lockstep/api/health"
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/clienttest"
+	"lockstep/cmd/internal/render"
+	"lockstep/nodes/group/raftwire/memstore"
+	"lockstep/nodes/nodestest"
 )
 
 func TestWrongNodeAtMemberAddress(t *testing.T) {
@@ -17,4 +26,32 @@ func TestWrongNodeAtMemberAddress(t *testing.T) {
 	right := memberStatus(m, &admin.Status{Node: "n3"})
 	assert.NotNil(t, right.Status)
 	assert.Empty(t, right.Problem)
+}
+
+func TestStatusThroughEmptyNodeFindsTheCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{})
+		leader := c.Node(c.Leader())
+		c.Prepare(nodestest.Extra{Host: "n4"}) // its configuration has no member list
+		c.Restart("n4")
+		require.NoError(t, leader.Add(t.Context(), "n4", c.Address("n4")))
+		c.Await("n4 to vote", func() bool { return leader.Members()[3].Voter })
+		c.Crash("n4")
+		c.Exchange("n4", memstore.New())
+		c.Restart("n4")
+		c.Sleep(time.Second)
+
+		network, host := c.Client("operator")
+		c.Net().Partition(host, "n1")
+		operator, err := client.New(t.Context(), client.DefaultConfig(c.Address("n1"), c.Address("n4")), client.Deps{
+			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1)),
+		})
+		require.NoError(t, err)
+		defer operator.Close()
+		assert.Equal(t, health.Unknown, render.NewCluster(Nodes(t.Context(), operator.Home())).Health)
+		c.Net().HealAll()
+		status := render.NewCluster(Nodes(t.Context(), operator.Home()))
+		assert.Equal(t, health.Degraded, status.Health)
+		assert.Contains(t, status.Summary, "3 of 4 nodes are up")
+	})
 }

@@ -33,7 +33,7 @@ function Nodes({ data, failure, at }: Status) {
         </Notice>
       )}
       {!data && !failure && <p class="loading">Loading…</p>}
-      {data && !failure && data.health !== "DOWN" && (
+      {data && !failure && !data.problems?.some((p) => p.severity === "critical") && (
         <Notice tone={healthTone(data.health)}>
           <strong>{data.health}:</strong> {data.summary}
         </Notice>
@@ -41,7 +41,7 @@ function Nodes({ data, failure, at }: Status) {
       {data?.problems?.map((p) => (
         <Notice tone={p.severity === "warning" ? "warn" : "bad"}>
           <strong>
-            {p.severity === "critical" && "DOWN: "}
+            {p.severity === "critical" && `${data.health}: `}
             {withCode(sentence(p.message))}
           </strong>
           {p.advice && <p>{withCode(sentence(p.advice))}</p>}
