@@ -109,7 +109,8 @@ func TestContainerImage(t *testing.T) {
 	build, final, found := strings.Cut(packaged(t, "container/Dockerfile"), "\nFROM scratch\n")
 	require.True(t, found)
 	t.Run("the compiler's image can be pinned", func(t *testing.T) {
-		assert.Contains(t, build, "\nARG GO_DIGEST\nFROM --platform=$BUILDPLATFORM golang:"+goVersion(t)+"${GO_DIGEST:+@$GO_DIGEST} AS build\n")
+		assert.Contains(t, build,
+			"\nARG GO_DIGEST\nFROM --platform=${BUILDPLATFORM:-linux} golang:"+goVersion(t)+"${GO_DIGEST:+@$GO_DIGEST} AS build\n")
 		assert.Contains(t, build, "`docker buildx imagetools inspect golang:"+goVersion(t)+"`")
 		out, err := exec.CommandContext(t.Context(), "make", "-C", "../..", "-n", "image", "GO_DIGEST=sha256:abc").CombinedOutput()
 		require.NoError(t, err, "%s", out)

@@ -6,8 +6,9 @@
 
 # Image tags are mutable. To pin the Go image, look up its digest with
 # `docker buildx imagetools inspect golang:1.26` and run `make image GO_DIGEST=sha256:...`.
+# Only BuildKit and Podman set BUILDPLATFORM. For the legacy builder, "linux" means the host platform.
 ARG GO_DIGEST
-FROM --platform=$BUILDPLATFORM golang:1.26${GO_DIGEST:+@$GO_DIGEST} AS build
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.26${GO_DIGEST:+@$GO_DIGEST} AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
@@ -18,8 +19,9 @@ RUN GOARCH=$TARGETARCH make release ${VERSION:+VERSION=$VERSION} BIN=/out && mkd
 
 FROM scratch
 COPY --from=build /out/release/lockstepd /out/release/lockstep /usr/bin/
-# New volumes inherit this directory's owner.
+# New volumes inherit the owner of these directories.
 COPY --from=build --chown=7411:7411 /out/data /var/lib/lockstep
+COPY --from=build --chown=7411:7411 /out/data /var/backups/lockstep
 VOLUME /var/lib/lockstep
 # Use a numeric ID so that Kubernetes can verify that the user is not root.
 USER 7411:7411
