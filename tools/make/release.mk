@@ -16,7 +16,7 @@ VULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db '$(VULNDB)'
 deb dist wheel chart-archive: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
 
 .PHONY: release profile image deb wheel npm chart-archive dist fixtures
-.PHONY: quickstart package dist-check go-check vulncheck vulncheck-if-online
+.PHONY: quickstart package docker dist-check go-check vulncheck vulncheck-if-online
 
 # packaging/goreleaser.yaml has the same flags.
 release: go-check ## build static, optimized binaries into bin/release (GOARCH=arm64)
@@ -61,6 +61,16 @@ quickstart: ## follow the README's quick start in a fresh clone with empty cache
 package: COMPRESSOR := none
 package: deb ## install the Debian package under systemd and follow docs/deploy/linux.md (as root)
 	@LOCKSTEP_E2E_DEB="$$(ls $(abspath $(BIN))/deb/*.deb)" $(GO_TEST) -count=1 -timeout 5m -run '^TestPackage' ./e2e | $(REPORT)
+
+COMPOSE := $(TOOLS)/docker-compose/5.5.1
+$(COMPOSE)/bin/docker-compose:
+	@$(CONDA_INSTALL) docker-compose==$(notdir $(COMPOSE))
+
+docker: export PATH := $(abspath $(COMPOSE))/bin:$(PATH)
+docker: $(COMPOSE)/bin/docker-compose ## build the image and follow docs/deploy/docker.md under private daemons (as root)
+	@hash dockerd docker docker-compose iptables || { echo 'install docker.io, iptables, and docker-compose or micromamba'; exit 1; }
+	@$(GO) mod download
+	@LOCKSTEP_E2E_DOCKER=1 $(GO_TEST) -count=1 -timeout 30m -run '^TestDockerGuide$$' ./e2e | $(REPORT)
 
 dist-check: ## check that the release builds reproducibly, and install it (as root)
 	@$(SCRIPTS)/dist-twice.sh TOOLS='$(abspath $(TOOLS))' VERSION=$(RELEASE)
