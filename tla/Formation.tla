@@ -231,8 +231,8 @@ MoveConfirmed(d, e) ==
     IN 2 * Cardinality(unmoved \cap Voters(Latest(d))) >= Cardinality(Voters(Latest(d)))
 Enough(d, e) ==
     \/ /\ disk[d].log = << >> \/ Majority({Node[d]} \cup {s.node : s \in Heard(d, e)}, IF Behind(d, e) THEN Latest(e) ELSE Latest(d))
-       /\ Copied(d) /\ d \notin Moved /\ Mutant # "firstAnswers" => HeardAll(d, e)
-       /\ d \in Moved /\ Mutant # "unconfirmedMove" => MoveConfirmed(d, e)
+       /\ (Copied(d) /\ d \notin Moved /\ Mutant # "firstAnswers" => HeardAll(d, e))
+       /\ (d \in Moved /\ Mutant # "unconfirmedMove" => MoveConfirmed(d, e))
     \/ Mutant = "leaderSuffices" /\ Leads(e)
 
 \* e responds to d, which starts Raft once enough voters have responded.
@@ -243,7 +243,7 @@ Return(d, e) ==
     IN /\ Asks(d) /\ disk[d].belongs
        /\ Up(e) /\ Node[e] # Node[d]
        /\ ~Rejects(e, d) /\ ~Rejects(d, e)
-       /\ d \in Moved /\ e \notin Moved => ~Copied(d) \* d would find its original, and halt
+       /\ (d \in Moved /\ e \notin Moved => ~Copied(d)) \* d would find its original, and halt
        /\ Statement(e) \notin process[d].heard
        /\ disk' = [disk EXCEPT ![e].answered[disk[d].id] = Number(d, disk[d].starts),
               ![d].term = term, ![d].voted = IF Mutant = "votesAgain" THEN @ ELSE term]
@@ -343,7 +343,7 @@ Copy(d, e) ==
     /\ Up(d) /\ disk[e] = New(e)
     /\ 2 * Cardinality({Node[c] : c \in (Twins \cup {e}) \ Moved}) < Cardinality(First)
     /\ \E content \in {disk[d], New(d), [New(d) EXCEPT !.charter = disk[d].charter]} :
-           /\ e \in Moved => content = disk[d]
+           /\ (e \in Moved => content = disk[d])
            /\ disk' = [disk EXCEPT ![e] = content]
     /\ UNCHANGED << process, led, kept, misled, requested >>
 
