@@ -5,6 +5,7 @@ import (
 	"iter"
 	"strings"
 
+	"lockstep/engine/authz"
 	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
 )
@@ -102,6 +103,29 @@ func (s *FilteredView) Leftovers(prefix string, after Leftover) iter.Seq2[Leftov
 				}
 				foreign := l.Kind != LeftoverRules && !s.view.Routes().Serves(l.Path)
 				if l != after && !foreign && !yield(l, principal) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Limiters yields the rate limiters at and below prefix with their creators, starting after the given path and key hash.
+// It requires the admin permission on each path, because a key such as an email address can be guessed from its hash.
+func (s *FilteredView) Limiters(prefix, afterPath, afterHash string) iter.Seq2[RecordKey, string] {
+	after := RecordKey{RecordLimiter, afterPath, afterHash}
+	return func(yield func(RecordKey, string) bool) {
+		for _, span := range s.of.Readable(prefix) {
+			from := RecordKey{Kind: RecordLimiter, Path: span.From}
+			if from.compare(after) < 0 {
+				from = after
+			}
+			for key, r := range cow.From(&s.view.records, from) {
+				if key.Kind != RecordLimiter || key.Path >= span.To {
+					break
+				}
+				isVisible := s.of.May(authz.Admin, key.Path) && s.view.Routes().Serves(key.Path)
+				if key != after && isVisible && !yield(key, r.principal) {
 					return
 				}
 			}

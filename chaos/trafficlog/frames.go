@@ -31,7 +31,7 @@ func requestOf(f *lockstepv1.ClientFrame) history.Command {
 		}
 		c.Limits = history.ListOf(limits...)
 	case *lockstepv1.ClientFrame_ResetLimiter:
-		c.Key = shortHash(c.Key + string(b.ResetLimiter.GetBinaryKey()))
+		c.Key = cmp.Or(b.ResetLimiter.GetKeyHash(), shortHash(c.Key+string(b.ResetLimiter.GetBinaryKey())))
 	case *lockstepv1.ClientFrame_StartRun, *lockstepv1.ClientFrame_FinishRun:
 		c.NonceHash = shortHash(c.NonceHash)
 	}

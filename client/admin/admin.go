@@ -37,6 +37,9 @@ type clientAPI interface {
 	// Send sends an idempotent request without a session. Set changes if the request modifies state, so
 	// that errors report whether it may have taken effect.
 	Send(ctx context.Context, op string, changes bool, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error)
+	// SendToOwner is like Send, but routes the request by path. NewNonce returns a random ID for such a request.
+	SendToOwner(ctx context.Context, op, path string, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error)
+	NewNonce() string
 	// Write sends a request in the session, which ensures that it takes effect at most once. If withdraw is true,
 	// the request is canceled when the caller stops waiting, so that it cannot overwrite a later write.
 	Write(

@@ -47,6 +47,7 @@ func leftoverInfo(in *lockstepv1.Leftover) (out Leftover) {
 	out.Path = in.GetPath()
 	out.Kind = LeftoverKind(in.GetKind())
 	out.Token = client.Token(in.GetToken())
+	out.KeyHash = in.GetKeyHash()
 	out.Principal = in.GetPrincipal()
 	return out
 }

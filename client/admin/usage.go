@@ -33,12 +33,14 @@ type Usage struct {
 	Busiest string `json:"busiest,omitempty"`
 }
 
-// Leftover is a lock, lock delay, value or set of rules that outlives the session that created it.
+// Leftover is a lock, lock delay, value, set of rules or rate limiter that outlives the session that created it.
 type Leftover struct {
 	Path string       `json:"path"`
 	Kind LeftoverKind `json:"kind"`
 	// Token identifies the persistent grant, or the grant that caused the lock delay.
 	Token client.Token `json:"token,omitempty"`
+	// KeyHash identifies a rate limiter among those with the same path.
+	KeyHash string `json:"key_hash,omitempty"`
 	// Principal is the principal that the leftover is charged to.
 	Principal string `json:"principal"`
 }
@@ -55,9 +57,13 @@ const (
 	LeftoverValue LeftoverKind = 3
 	// LeftoverRules is a set of namespace or lock rules.
 	LeftoverRules LeftoverKind = 4
+	// LeftoverLimiter is a rate limiter that has not refilled yet. Listing it requires [PermissionAdmin] on its path.
+	LeftoverLimiter LeftoverKind = 5
 )
 
-var leftNames = []string{LeftoverLock: "lock", LeftoverLockDelay: "lock delay", LeftoverValue: "value", LeftoverRules: "rules"}
+var leftNames = []string{
+	LeftoverLock: "lock", LeftoverLockDelay: "lock delay", LeftoverValue: "value", LeftoverRules: "rules", LeftoverLimiter: "rate limiter",
+}
 
 // String returns the name of the kind.
 func (k LeftoverKind) String() string {
@@ -106,9 +112,9 @@ func (a *Client) ListLeftovers(
 	}
 }
 
-// Free removes a leftover by releasing the persistent lock, clearing the value or removing the rules.
-// It has no effect on lock delays, which expire automatically. It returns the same errors as Revoke,
-// SetValue and SetRules.
+// Free removes a leftover by releasing the persistent lock, clearing the value, removing the rules or
+// resetting the rate limiter. It has no effect on lock delays, which expire automatically. It returns the
+// same errors as Revoke, SetValue and SetRules.
 func (a *Client) Free(ctx context.Context, l Leftover) error {
 	switch l.Kind {
 	case LeftoverLock:
@@ -118,7 +124,19 @@ func (a *Client) Free(ctx context.Context, l Leftover) error {
 		return a.backend.ClearValue(ctx, l.Path)
 	case LeftoverRules:
 		return a.SetRules(ctx, l.Path, RuleNone())
+	case LeftoverLimiter:
+		return a.resetLimiter(ctx, l)
 	case LeftoverLockDelay:
 	}
 	return nil
+}
+
+func (a *Client) resetLimiter(ctx context.Context, l Leftover) error {
+	const op = "reset rate limit"
+	if err := a.backend.CheckString(op, "the path and the key hash", l.Path+l.KeyHash); err != nil {
+		return err
+	}
+	m := &lockstepv1.ResetLimiter{Path: l.Path, KeyHash: l.KeyHash, RequestId: a.backend.NewNonce()}
+	_, err := a.backend.SendToOwner(ctx, op, l.Path, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}})
+	return err
 }

@@ -12,6 +12,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
+	"lockstep/client/ratelimit"
 	"lockstep/nodes/nodestest"
 )
 
@@ -64,5 +65,40 @@ func TestListAndFreeLeftoverResources(t *testing.T) {
 			require.NoError(t, admin.New(ops).Free(t.Context(), l), "%+v", l)
 		}
 		assert.NotContains(t, used(ops), "team")
+	})
+}
+
+func TestListAndFreeLeftoverLimiters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{})
+		defer c.Stop()
+		ctx := t.Context()
+		ops, _ := c.Connect(t)
+		team, _ := c.ConnectAs(t, "team")
+		require.NoError(t, admin.New(ops).SetACL(ctx, admin.ACL{Rules: []admin.AccessRule{
+			{Principal: "team", Path: "/team", Permissions: admin.PermissionAcquire | admin.PermissionValue},
+			{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin},
+		}}, 0, false /* allowLockout */))
+		_, err := team.SetValue(ctx, "/team/value", []byte("1"))
+		require.NoError(t, err)
+		for key, creator := range map[string]*client.Client{"": team, "a": team, "b": team, "c": ops} {
+			_, err := ratelimit.New(creator, "/team/api", 1, 1000*time.Hour).ForKey(key).Allow(ctx, 1)
+			require.NoError(t, err)
+		}
+		list := func(caller *client.Client, principal string) []admin.Leftover {
+			all, _, err := admin.New(caller).ListLeftovers(ctx, "/", principal, client.ReadPageSize(1))
+			require.NoError(t, err)
+			return all
+		}
+		require.Len(t, list(team, ""), 1, "key hashes require the admin permission")
+		require.Len(t, list(ops, "team"), 4)
+		for _, l := range list(ops, "team") {
+			require.NoError(t, admin.New(ops).Free(ctx, l))
+		}
+		require.Empty(t, list(ops, "team"))
+		require.Len(t, list(ops, "operator"), 1)
+
+		malformed := admin.Leftover{Path: "/team/api", Kind: admin.LeftoverLimiter, KeyHash: "c"}
+		require.ErrorIs(t, admin.New(ops).Free(ctx, malformed), client.ErrInvalid)
 	})
 }

@@ -1,6 +1,7 @@
 package protoconv
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -22,7 +23,7 @@ import (
 //lockstep:copy Run(*engine.Run) *lockstepv1.Run
 
 func finishFromResetLimiter(c *engine.ResetLimiter, m *lockstepv1.ResetLimiter) {
-	c.Key = HashText(m.GetKey() + string(m.GetBinaryKey()))
+	c.Key = cmp.Or(m.GetKeyHash(), HashText(m.GetKey()+string(m.GetBinaryKey())))
 }
 
 // HashText hashes a limiter key or run nonce for storage in the log.

@@ -107,6 +107,11 @@ func Leftover(l engine.Leftover, principal string) *lockstepv1.Leftover {
 	return &lockstepv1.Leftover{Path: l.Path, Kind: lockstepv1.Leftover_Kind(l.Kind), Token: uint64(l.Token), Principal: principal}
 }
 
+// LeftoverLimiter converts a rate limiter for a listing of leftovers.
+func LeftoverLimiter(key engine.RecordKey, principal string) *lockstepv1.Leftover {
+	return &lockstepv1.Leftover{Path: key.Path, Kind: lockstepv1.Leftover_KIND_LIMITER, KeyHash: key.ID, Principal: principal}
+}
+
 // LeftoverAfter converts a pagination cursor.
 func LeftoverAfter(l *lockstepv1.Leftover) engine.Leftover {
 	return engine.Leftover{Path: l.GetPath(), Kind: engine.LeftoverKind(Small(l.GetKind())), Token: engine.Token(l.GetToken())}

@@ -28,6 +28,9 @@ func whole() []*lockstepv1.ClientFrame {
 			RequestId: random, Limits: []*lockstepv1.RateLimit{{Path: "/a", Rate: 1, PeriodNs: 1e9, Burst: 1, Cost: 1}},
 		}}},
 		{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
+			Path: "/a", RequestId: strings.Repeat("r", 26), KeyHash: strings.Repeat("a", engine.HashTextBytes),
+		}}},
+		{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
 			Path: "/a", RequestId: random,
 		}}},
 		{Body: &lockstepv1.ClientFrame_GetRun{GetRun: &lockstepv1.GetRun{
@@ -121,7 +124,9 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_GetWaitGraph{GetWaitGraph: &lockstepv1.GetWaitGraph{Prefix: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListLeftovers{
-			ListLeftovers: &lockstepv1.ListLeftovers{Prefix: "/a", Principal: "p", After: &lockstepv1.Leftover{Path: "/a"}},
+			ListLeftovers: &lockstepv1.ListLeftovers{
+				Prefix: "/a", Principal: "p", After: &lockstepv1.Leftover{Path: "/a", KeyHash: strings.Repeat("a", engine.HashTextBytes)},
+			},
 		}},
 		{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_GetLock{GetLock: &lockstepv1.GetLock{Path: "/a", Consistency: c}}},

@@ -188,17 +188,35 @@ func listWaiters(q *request) {
 func listLeftovers(q *request) {
 	m, out := q.frame.GetListLeftovers(), &lockstepv1.LeftoverList{Info: q.view.info}
 	page := newPage(m.GetLimit())
-	for l, principal := range q.view.Leftovers(q.path, protoconv.LeftoverAfter(m.GetAfter())) {
-		if m.GetPrincipal() != "" && principal != m.GetPrincipal() {
-			continue
-		}
-		if !page.reserve(1, len(l.Path)+len(principal)) {
+	for l := range q.leftovers(m.GetPrincipal(), m.GetAfter()) {
+		if !page.reserve(1, len(l.GetPath())+len(l.GetPrincipal())+len(l.GetKeyHash())) {
 			out.More = true
 			break
 		}
-		out.Leftovers = append(out.Leftovers, protoconv.Leftover(l, principal))
+		out.Leftovers = append(out.Leftovers, l)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LeftoverList{LeftoverList: out}})
+}
+
+// leftovers yields the leftovers and then the rate limiters that follow a cursor. An empty principal matches all.
+func (q *request) leftovers(principal string, after *lockstepv1.Leftover) iter.Seq[*lockstepv1.Leftover] {
+	matches := func(creator string) bool { return principal == "" || creator == principal }
+	return func(yield func(*lockstepv1.Leftover) bool) {
+		lastLimiter := after
+		if after.GetKind() != lockstepv1.Leftover_KIND_LIMITER {
+			lastLimiter = nil
+			for l, creator := range q.view.Leftovers(q.path, protoconv.LeftoverAfter(after)) {
+				if matches(creator) && !yield(protoconv.Leftover(l, creator)) {
+					return
+				}
+			}
+		}
+		for key, creator := range q.view.Limiters(q.path, lastLimiter.GetPath(), lastLimiter.GetKeyHash()) {
+			if matches(creator) && !yield(protoconv.LeftoverLimiter(key, creator)) {
+				return
+			}
+		}
+	}
 }
 
 // listRules lists the rules that apply to a path, or all rules if no path is given. The result is always small.

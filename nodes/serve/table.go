@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -40,7 +41,7 @@ var table = map[protoreflect.Name]*row{
 
 	// Rate limits and runs. Like releases, finish_run requests may overdraw the quota.
 	"take_permits":  {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand},
-	"reset_limiter": {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand},
+	"reset_limiter": {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand, check: checkResetLimiter},
 	"start_run":     {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand},
 	"finish_run":    {who: anyPermission, consistency: inLog, cost: releasing, response: runCommand},
 	"delete_run":    {who: forcesRecord, consistency: inLog, cost: ordinary, response: runCommand},
@@ -113,7 +114,25 @@ func checkListWaiters(f *lockstepv1.ClientFrame) string {
 
 func checkLeftovers(f *lockstepv1.ClientFrame) string {
 	m := f.GetListLeftovers()
-	return cmp.Or(checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes), checkRulesPath(m.GetAfter().GetPath()))
+	return cmp.Or(
+		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes), checkRulesPath(m.GetAfter().GetPath()),
+		checkKeyHash(m.GetAfter().GetKeyHash()),
+	)
+}
+
+func checkResetLimiter(f *lockstepv1.ClientFrame) string {
+	m := f.GetResetLimiter()
+	if m.GetKeyHash() != "" && len(m.GetKey())+len(m.GetBinaryKey()) > 0 {
+		return "specify either a key or a key hash, not both"
+	}
+	return checkKeyHash(m.GetKeyHash())
+}
+
+func checkKeyHash(hash string) string {
+	if hash != "" && (len(hash) != engine.HashTextBytes || strings.Trim(hash, "0123456789abcdef") != "") {
+		return "invalid key hash: use a value returned by ListLeftovers"
+	}
+	return ""
 }
 
 // checkHistory validates a history request. Package audit checks the action names.

@@ -108,8 +108,8 @@ var omitted = []string{
 	// These fields contain secrets.
 	"OpenSession.secret", "BindSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",
 	"ChangeKeys.secret", "StartRunResponse.nonce",
-	// Package trafficlog hashes this into Command.Key.
-	"ResetLimiter.binary_key",
+	// Package trafficlog merges these into Command.Key.
+	"ResetLimiter.binary_key", "ResetLimiter.key_hash",
 	// Package trafficlog joins these into Command.Hierarchy.
 	"SetRules.hierarchy", "SetRules.remove",
 	// These fields hold node-local state that is not derived from the log.

@@ -465,6 +465,8 @@ const (
 	Leftover_KIND_LOCK_DELAY  Leftover_Kind = 2
 	Leftover_KIND_VALUE       Leftover_Kind = 3
 	Leftover_KIND_RULES       Leftover_Kind = 4
+	// Rate limiters are listed last, and only to clients with the admin permission on their paths.
+	Leftover_KIND_LIMITER Leftover_Kind = 5
 )
 
 // Enum value maps for Leftover_Kind.
@@ -475,6 +477,7 @@ var (
 		2: "KIND_LOCK_DELAY",
 		3: "KIND_VALUE",
 		4: "KIND_RULES",
+		5: "KIND_LIMITER",
 	}
 	Leftover_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
@@ -482,6 +485,7 @@ var (
 		"KIND_LOCK_DELAY":  2,
 		"KIND_VALUE":       3,
 		"KIND_RULES":       4,
+		"KIND_LIMITER":     5,
 	}
 )
 
@@ -9083,8 +9087,10 @@ type Leftover struct {
 	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	Kind  Leftover_Kind          `protobuf:"varint,2,opt,name=kind,proto3,enum=lockstep.v1.Leftover_Kind" json:"kind,omitempty"`
 	// The token of the persistent lock, or of the grant that triggered the lock delay.
-	Token         uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	Principal     string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	Token     uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Principal string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	// The hash of a rate limiter's key. See ResetLimiter.key_hash.
+	KeyHash       string `protobuf:"bytes,5,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9143,6 +9149,13 @@ func (x *Leftover) GetToken() uint64 {
 func (x *Leftover) GetPrincipal() string {
 	if x != nil {
 		return x.Principal
+	}
+	return ""
+}
+
+func (x *Leftover) GetKeyHash() string {
+	if x != nil {
+		return x.KeyHash
 	}
 	return ""
 }
@@ -16064,12 +16077,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fLeftoverList\x123\n" +
 	"\tleftovers\x18\x01 \x03(\v2\x15.lockstep.v1.LeftoverR\tleftovers\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xe4\x01\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\x91\x02\n" +
 	"\bLeftover\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12.\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1a.lockstep.v1.Leftover.KindR\x04kind\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1c\n" +
-	"\tprincipal\x18\x04 \x01(\tR\tprincipal\"`\n" +
+	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12\x19\n" +
+	"\bkey_hash\x18\x05 \x01(\tR\akeyHash\"r\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tKIND_LOCK\x10\x01\x12\x13\n" +
@@ -16077,7 +16091,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"KIND_VALUE\x10\x03\x12\x0e\n" +
 	"\n" +
-	"KIND_RULES\x10\x04\"`\n" +
+	"KIND_RULES\x10\x04\x12\x10\n" +
+	"\fKIND_LIMITER\x10\x05\"`\n" +
 	"\n" +
 	"AccessRule\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x12\n" +

@@ -248,7 +248,9 @@ type ResetLimiter struct {
 	// again. Optional over HTTP.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// The key, if it is not valid UTF-8. The node appends it to `key`.
-	BinaryKey     []byte `protobuf:"bytes,4,opt,name=binary_key,json=binaryKey,proto3" json:"binary_key,omitempty"`
+	BinaryKey []byte `protobuf:"bytes,4,opt,name=binary_key,json=binaryKey,proto3" json:"binary_key,omitempty"`
+	// The hash of the key, as returned by ListLeftovers. It cannot be combined with a key.
+	KeyHash       string `protobuf:"bytes,5,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -309,6 +311,13 @@ func (x *ResetLimiter) GetBinaryKey() []byte {
 		return x.BinaryKey
 	}
 	return nil
+}
+
+func (x *ResetLimiter) GetKeyHash() string {
+	if x != nil {
+		return x.KeyHash
+	}
+	return ""
 }
 
 type RateLimitServiceResetResponse struct {
@@ -707,14 +716,15 @@ const file_lockstep_v1_ratelimit_proto_rawDesc = "" +
 	"\b_allowedB\f\n" +
 	"\n" +
 	"_remainingB\x11\n" +
-	"\x0f_retry_after_ms\"r\n" +
+	"\x0f_retry_after_ms\"\x8d\x01\n" +
 	"\fResetLimiter\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
-	"binary_key\x18\x04 \x01(\fR\tbinaryKey\"\x1f\n" +
+	"binary_key\x18\x04 \x01(\fR\tbinaryKey\x12\x19\n" +
+	"\bkey_hash\x18\x05 \x01(\tR\akeyHash\"\x1f\n" +
 	"\x1dRateLimitServiceResetResponse\"\x91\x01\n" +
 	"\vTakePermits\x12.\n" +
 	"\x06limits\x18\x01 \x03(\v2\x16.lockstep.v1.RateLimitR\x06limits\x12\x1d\n" +

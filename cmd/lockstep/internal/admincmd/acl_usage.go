@@ -47,11 +47,11 @@ func leftCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leftovers [PRINCIPAL]",
 		Short: "List or remove state left behind by closed sessions",
-		Long: `List persistent locks, lock delays, values and namespace policies, along with the principal
-whose quota they count toward.
+		Long: `List persistent locks, lock delays, values, namespace policies and rate limiters, along with the
+principal whose quota they count toward.
 
-Use --free to remove a principal's leftovers. Lock delays cannot be removed, but expire within
-an hour.`,
+Use --free to remove a principal's leftovers. Removing a rate limiter refills it for all of its
+users. Lock delays cannot be removed, but expire within an hour.`,
 		Annotations: cmdline.Footer(`Exit Codes:
   75   some items could not be removed`),
 		Example: `  lockstep acl leftovers
@@ -112,7 +112,7 @@ an hour.`,
 // freeLeftovers removes the leftovers and records any failures. Locks are removed first, because a
 // held lock's value cannot be cleared and some policies cannot change while the namespace has locks.
 func freeLeftovers(ctx context.Context, operator *admin.Client, all []render.Leftover) error {
-	for _, kind := range []admin.LeftoverKind{admin.LeftoverLock, admin.LeftoverValue, admin.LeftoverRules} {
+	for _, kind := range []admin.LeftoverKind{admin.LeftoverLock, admin.LeftoverValue, admin.LeftoverRules, admin.LeftoverLimiter} {
 		var freeing errgroup.Group
 		freeing.SetLimit(maxConcurrentFrees)
 		for i := range all {
