@@ -201,6 +201,7 @@ func notSent(ctx context.Context, op, path string, family error) *Error {
 func forbidden(op, path string) *Error {
 	return &Error{
 		Op: op, Path: path, Err: ErrNotPermitted, Reason: ReasonForbidden,
-		Detail: fmt.Sprintf("the acquire permission on %s was removed while the request was waiting: ask an operator to restore it", path),
+		Detail: fmt.Sprintf("the acquire permission on %s was removed while the request was waiting, or the principal was revoked: "+
+			"retry, or ask an operator to restore access", path),
 	}
 }

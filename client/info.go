@@ -245,7 +245,7 @@ const (
 	EndBroken EndReason = 9
 	// EndWounded means that the grant or wait was preempted by an older owner under wound-wait.
 	EndWounded EndReason = 10
-	// EndForbidden means that the waiter's principal lost the acquire permission.
+	// EndForbidden means that the waiter's principal was revoked or lost the acquire permission.
 	EndForbidden EndReason = 12
 	// EndAbandoned means that the caller stopped polling for a queued lease.
 	EndAbandoned EndReason = 13

@@ -1,7 +1,10 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"lockstep/engine/authz"
 	"lockstep/engine/cow"
@@ -10,6 +13,9 @@ import (
 
 // SetACL replaces the access control list. Existing grants are unaffected. Waiters that lose the
 // acquire permission are removed with EndForbidden.
+//
+// A new revocation by name also removes the principal's current waiters. It removes all of them, because
+// a session is not tied to one credential. Revoking a single certificate or password removes none.
 //
 //lockstep:command 21
 type SetACL struct {
@@ -31,6 +37,42 @@ type acl struct {
 	version uint64
 	// review tracks the waiters whose permissions still need to be rechecked.
 	review round
+	// cutoffs identifies the waiters of revoked principals until the review has removed them. It is
+	// sorted by pattern.
+	cutoffs []waiterCutoff
+}
+
+// waiterCutoff records the last waiter that was queued before a revocation by name. Later waiters are
+// unaffected, because the leader proposes no further commands for the revoked credentials.
+type waiterCutoff struct {
+	pattern string
+	last    WaiterID
+}
+
+// cutoffsAfter returns the pending cutoffs, updated for new revocations.
+func (st *state) cutoffsAfter(added []authz.Revoked) (all []waiterCutoff) {
+	if st.acl != nil {
+		all = slices.Clone(st.acl.cutoffs)
+	}
+	for _, r := range added {
+		if r.Before != 0 {
+			all = append(all, waiterCutoff{r.Principal, st.lastWaiter})
+		}
+	}
+	slices.SortFunc(all, func(a, b waiterCutoff) int {
+		return cmp.Or(strings.Compare(a.pattern, b.pattern), cmp.Compare(b.last, a.last))
+	})
+	return slices.CompactFunc(all, func(a, b waiterCutoff) bool { return a.pattern == b.pattern })
+}
+
+// cutoffOf returns the ID up to which a principal's waiters are revoked, or 0.
+func (a *acl) cutoffOf(principal string) (last WaiterID) {
+	for _, c := range a.cutoffs {
+		if (authz.Revoked{Principal: c.pattern}).MatchesPrincipal(principal) {
+			last = max(last, c.last)
+		}
+	}
+	return last
 }
 
 // quotaOf returns a principal's quota. A nil ACL has no quotas.
@@ -87,8 +129,8 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 		return e.lockout(fmt.Sprintf("you (%q) would lose the admin permission on /: keep the permission, or confirm the change to proceed",
 			s.client.Principal))
 	}
-	next := &acl{List: list, version: version + 1}
-	if len(c.List.Rules) > 0 {
+	next := &acl{List: list, version: version + 1, cutoffs: e.cutoffsAfter(old.Missing(c.List.Revoked))}
+	if len(c.List.Rules) > 0 || len(next.cutoffs) > 0 {
 		next.review.from(1)
 	}
 	e.acl = next
@@ -167,9 +209,13 @@ func (e *Engine) weakens(s *session, c *Convert) bool {
 	return found && mode.Covers(g.mode, c.Mode)
 }
 
-// mayWait reports whether a waiter's principal still has the acquire permission on every requested lock.
+// mayWait reports whether a waiter's principal still has the acquire permission on every requested lock,
+// and has not been revoked since the waiter was queued.
 func (e *Engine) mayWait(s *session, w *waiter) bool {
-	of := e.permissionsOf(s)
+	of := e.permissionsOf(s) // also refreshes the cutoff
+	if w.id <= s.user.waiterCutoff {
+		return false
+	}
 	if of == nil {
 		return true
 	}
@@ -192,6 +238,7 @@ func (e *Engine) review() {
 		id, w, found := first(&e.waiting, next.review.next)
 		if !found {
 			next.review.end()
+			next.cutoffs = nil
 			break
 		}
 		next.review.next = id

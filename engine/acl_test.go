@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -63,4 +64,72 @@ func TestCertificatesOfNodesCanBeRevoked(t *testing.T) {
 		Request: Request{Session: 1, Sequence: 1},
 		List:    authz.List{Revoked: []authz.Revoked{{Principal: "node/n2", Before: 7}}},
 	}))
+}
+
+// revokeCredentials adds revocations to an ACL without rules.
+func (tr *trial) revokeCredentials(revoked ...authz.Revoked) {
+	tr.Helper()
+	_, version := tr.ACL()
+	tr.fine(tr.do(&SetACL{Request: tr.request(1), Version: version, List: authz.List{Revoked: revoked}}))
+}
+
+func TestRevokingAPrincipalEndsItsQueuedRequests(t *testing.T) {
+	tr := newTrial(t, nil)
+	ann, bob := tr.open("ann"), tr.open("bob")
+	acquire := func(s SessionID, owner OwnerID, m Mode, and ...LockRequest) Result {
+		return tr.do(&Acquire{Request: tr.request(s), Owner: owner, Path: "/x", Mode: m, And: and, Wait: WaitForever})
+	}
+	acquire(bob, 1, Shared)
+	token := acquire(ann, 1, Shared).(*Granted).Grant.Token
+	tr.do(&Convert{Request: tr.request(ann), Owner: 1, Path: "/x", Token: token, Mode: Exclusive, Wait: WaitForever})
+	acquire(ann, 2, Exclusive)
+	acquire(ann, 3, Exclusive, LockRequest{Path: "/y", Mode: Exclusive})
+	lease := leaseOf(1, "/x")
+	lease.Principal = "ann"
+	tr.do(lease)
+	acquire(bob, 2, Exclusive)
+
+	tr.revokeCredentials(authz.Revoked{Principal: "ann", Serial: "a1"})
+	require.EqualValues(t, 4, tr.UsageOf("ann").Waiters, "the requests may belong to another certificate")
+
+	byName := authz.Revoked{Principal: "an*", Before: 7}
+	tr.revokeCredentials(byName)
+	require.Zero(t, tr.UsageOf("ann").Waiters)
+	require.EqualValues(t, 1, tr.UsageOf("ann").Grants, "the holder may still be running")
+	require.EqualValues(t, 1, tr.UsageOf("bob").Waiters)
+
+	acquire(ann, 2, Exclusive)
+	tr.revokeCredentials(byName)
+	require.EqualValues(t, 1, tr.UsageOf("ann").Waiters, "a known revocation does not affect newer credentials")
+}
+
+func TestRevokedWaitersAreNotGrantedBeforeTheirRemoval(t *testing.T) {
+	tr := newTrial(t, func(l *Limits) { l.Moves = 16 })
+	ann := tr.open("ann")
+	token := tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/x", Mode: Exclusive}).(*Granted).Grant.Token
+	enqueue := func(owner OwnerID) {
+		tr.fine(tr.do(&Acquire{Request: tr.request(ann), Owner: owner, Path: "/x", Mode: Shared, Wait: WaitForever}))
+	}
+	for owner := range OwnerID(100) {
+		enqueue(owner + 1)
+	}
+	tr.revokeCredentials(authz.Revoked{Principal: "ann", Before: 7})
+	enqueue(101)
+
+	// Neither another ACL change nor a restart may interrupt the removal.
+	tr.revokeCredentials()
+	var snapshot bytes.Buffer
+	require.NoError(t, tr.View().WriteSnapshot(&snapshot))
+	var err error
+	tr.Engine, err = Restore(&snapshot, Config{Limits: tr.limits})
+	require.NoError(t, err)
+	require.Greater(t, tr.UsageOf("ann").Waiters, uint32(50))
+
+	tr.fine(tr.do(&Release{Request: tr.request(1), Owner: 1, Path: "/x", Token: token}))
+	for range 100 {
+		tr.do(&Tick{Term: 1})
+	}
+	require.Zero(t, tr.UsageOf("ann").Waiters)
+	require.EqualValues(t, 1, tr.UsageOf("ann").Grants, "only the request that followed the revocation is granted")
+	require.Empty(t, tr.acl.cutoffs)
 }

@@ -120,7 +120,7 @@ func TestBatchFormatIsPinned(t *testing.T) {
 			Request: Request{Session: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
 		},
 	}})
-	assert.Equal(t, "\x08\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
+	assert.Equal(t, "\x09\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
 }
 
 // After changing batchVersion, delete the golden file and run the test with -rewrite.
@@ -151,18 +151,18 @@ func TestDecodeBatchRejectsDamage(t *testing.T) {
 		want error
 	}{
 		{"nothing", "", ErrCorrupt},
-		{"newer version", "\x09\x00\x00", ErrVersion},
+		{"newer version", "\x0a\x00\x00", ErrVersion},
 		{"obsolete version", "\x04\x00\x01\x02\x01", ErrObsolete},
-		{"newer command", "\x08\x00\x01\x63\x00", ErrVersion},
-		{"bytes after the end", "\x08\x00\x00\x00", ErrCorrupt},
-		{"long form of a number", "\x08\x80\x00\x00", ErrCorrupt},
-		{"overflowing number", "\x08" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
-		{"time beyond the end of time", "\x08\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
-		{"more commands than bytes", "\x08\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
-		{"text longer than the bytes", "\x08\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
-		{"hash cut short", "\x08\x00\x01\x03\x01\x02", ErrCorrupt},
-		{"too many commands", "\x08\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
-		{"event number of more than 32 bits", "\x08\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
+		{"newer command", "\x09\x00\x01\x63\x00", ErrVersion},
+		{"bytes after the end", "\x09\x00\x00\x00", ErrCorrupt},
+		{"long form of a number", "\x09\x80\x00\x00", ErrCorrupt},
+		{"overflowing number", "\x09" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
+		{"time beyond the end of time", "\x09\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
+		{"more commands than bytes", "\x09\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
+		{"text longer than the bytes", "\x09\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
+		{"hash cut short", "\x09\x00\x01\x03\x01\x02", ErrCorrupt},
+		{"too many commands", "\x09\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
+		{"event number of more than 32 bits", "\x09\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := DecodeBatch([]byte(c.data))

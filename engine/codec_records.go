@@ -13,6 +13,7 @@ const (
 	minQuotaBytes       = 10
 	minPasswordBytes    = 39
 	minRevokedBytes     = 4
+	minCutoffBytes      = 2
 	minDeadlockBytes    = 5
 	minLinkBytes        = 5
 	minReplyBytes       = 5
@@ -131,6 +132,10 @@ func (x codec) passwords(list *[]authz.Password) codec {
 // acl encodes the access control list as part of the state.
 func (x codec) acl(a *acl) codec {
 	x = x.accessList(&a.List).uint(&a.version).waiter(&a.review.next).waiter(&a.review.again)
+	x = elements(x, &a.cutoffs, minCutoffBytes)
+	for i := range a.cutoffs {
+		x = x.string(&a.cutoffs[i].pattern).waiter(&a.cutoffs[i].last)
+	}
 	if x.writes() {
 		return x
 	}

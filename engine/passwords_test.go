@@ -58,7 +58,8 @@ func TestFullRevocationListFitsASnapshotAndStillRevokes(t *testing.T) {
 		list.Revoked = append(list.Revoked, authz.Revoked{Principal: name(i + 1), Before: 1 << 40})
 	}
 	const rulesQuotasAndPasswords = 6 << 20
-	require.Less(t, len(appendACL(nil, &acl{List: list})), maxRecordBytes-rulesQuotasAndPasswords)
+	cutoffs := (&state{lastWaiter: 1 << 63}).cutoffsAfter(list.Revoked)
+	require.Less(t, len(appendACL(nil, &acl{List: list, cutoffs: cutoffs})), maxRecordBytes-rulesQuotasAndPasswords)
 	for r, fits := range map[authz.Revoked]bool{
 		{Serial: "a1"}:                              false,
 		{Principal: "ann", Before: 1}:               false,

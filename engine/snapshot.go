@@ -17,9 +17,9 @@ import (
 const (
 	snapshotMagic = "LKSN"
 	// snapshotVersion identifies the format. Lower numbers belong to pre-release builds.
-	snapshotVersion = 26
-	// maxRecordBytes is the maximum record size. The largest record is a lock with the maximum number of holders.
-	maxRecordBytes = 32 << 20
+	snapshotVersion = 27
+	// maxRecordBytes is the maximum record size. The largest record is an ACL with the maximum number of revocations.
+	maxRecordBytes = 40 << 20
 	// chunkBytes is the I/O buffer size.
 	chunkBytes = 64 << 10
 )

@@ -622,7 +622,7 @@ const (
 	EndBroken EndReason = 9
 	// EndWounded: A grant was revoked, or a wait ended, because it blocked an older owner.
 	EndWounded EndReason = 10
-	// EndForbidden: A wait ended because the session's principal has lost the permission to acquire the lock.
+	// EndForbidden: A wait ended because the session's principal was revoked or lost the permission to acquire the lock.
 	EndForbidden EndReason = 12
 	// EndAbandoned: The caller stopped retrying a queued lease request before it received the grant.
 	EndAbandoned EndReason = 13

@@ -27,10 +27,11 @@ type user struct {
 	// unclaimed is the number of leases whose callers have not received their grants yet.
 	unclaimed, receipts       uint32
 	rateWaiters, rateReceipts int
-	// permissions and quota are cached from the ACL. version is the ACL version that they were computed from.
-	permissions *authz.Of
-	quota       authz.Quota
-	version     uint64
+	// The next three fields are cached from the ACL. version is the ACL version that they were computed from.
+	permissions  *authz.Of
+	quota        authz.Quota
+	waiterCutoff WaiterID
+	version      uint64
 }
 
 // Usages returns every principal's resource usage, in unspecified order.
@@ -73,6 +74,7 @@ func (st *state) refreshPermissions(u *user) {
 	if st.acl != nil && u.version != st.acl.version {
 		u.permissions = st.acl.Of(u.Principal)
 		u.quota = st.acl.QuotaOf(u.Principal)
+		u.waiterCutoff = st.acl.cutoffOf(u.Principal)
 		u.version = st.acl.version
 	}
 }

@@ -46,6 +46,9 @@ func (l *ACL) Missing(revocations []RevokedCertificate) (missing []RevokedCertif
 // RevokeCredentials permanently revokes credentials on one cluster. Use [Client.FindCredentials] to
 // see which credentials match and to verify that every node is enforcing the revocation.
 //
+// A new revocation with Before set also cancels all of the principal's queued requests, which fail with
+// [client.ErrNotPermitted]. Held locks are unaffected.
+//
 // It returns the same errors as [Client.SetACL]. Even with allowLockout, the cluster rejects
 // revocations that are dated in the future, or that would lock out the caller or a quorum of nodes.
 func (a *Client) RevokeCredentials(ctx context.Context, revocations []RevokedCertificate, allowLockout bool) error {

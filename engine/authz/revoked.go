@@ -63,13 +63,17 @@ func (r Revoked) Covers(c Credential) bool {
 		return r.Serial == c.Serial
 	case r.Password != "":
 		return r.Password == c.Password
-	case c.Issued >= r.Before:
-		return false
-	case strings.HasPrefix(c.Principal, nodes) && !r.OfNode():
+	}
+	return c.Issued < r.Before && r.MatchesPrincipal(c.Principal)
+}
+
+// MatchesPrincipal reports whether a revocation by name applies to a principal.
+func (r Revoked) MatchesPrincipal(principal string) bool {
+	if strings.HasPrefix(principal, nodes) && !r.OfNode() {
 		return false // "*" matches all clients but not nodes
 	}
 	// DNS names are lowercased when they are mapped to principals.
-	return Matches(r.Principal, c.Principal) || strings.Contains(c.Principal, ".") && Matches(strings.ToLower(r.Principal), c.Principal)
+	return Matches(r.Principal, principal) || strings.Contains(principal, ".") && Matches(strings.ToLower(r.Principal), principal)
 }
 
 // Resembles is like Covers, but ignores case and issue times. It is used to find near matches for

@@ -82,6 +82,8 @@ type waiter struct {
 	// converts is the grant to convert, or nil.
 	converts   *grant
 	persistent bool
+	// isRevoked is set if the principal was revoked while the request was queued.
+	isRevoked bool
 	// parked is set if the request could be granted but is held back by a drain.
 	parked bool
 }

@@ -71,16 +71,42 @@ func (s *Service) setACL(x *session, c *history.Command) history.Result {
 	s.acl = next
 	s.change(history.Change{Kind: history.ChangeACLSet, Path: everything, Session: x.id, Name: x.principal})
 	s.reviewing = (pass{})
-	if len(next.rules) > 0 {
+	for _, r := range c.ACL.Revoked.Items() {
+		s.revokePrincipal(r)
+	}
+	if len(next.rules) > 0 || s.isRevoking {
 		s.reviewing.begin()
 	}
 	s.review()
 	return s.done()
 }
 
-// mayWait reports whether w's principal has the acquire permission on every requested lock.
+// revokePrincipal marks a principal's waiters for removal if r is a new revocation by name.
+func (s *Service) revokePrincipal(r history.RevokedCertificate) {
+	isKnown := slices.ContainsFunc(s.revokedNames, func(old history.RevokedCertificate) bool {
+		return old.Principal == r.Principal && old.Before >= r.Before
+	})
+	if r.Before == 0 || isKnown {
+		return
+	}
+	s.revokedNames = append(s.revokedNames, r)
+	s.isRevoking = true
+	for _, w := range s.waiting() {
+		w.isRevoked = w.isRevoked || revocationMatches(r.Principal, w.session.principal)
+	}
+}
+
+// revocationMatches is like matches, but only node patterns match nodes, and the pattern for a DNS name may use any case.
+func revocationMatches(pattern, principal string) bool {
+	if strings.HasPrefix(principal, "node/") != strings.HasPrefix(pattern, "node/") {
+		return false
+	}
+	return matches(pattern, principal) || strings.Contains(principal, ".") && matches(strings.ToLower(pattern), principal)
+}
+
+// mayWait reports whether w is not revoked, and its principal has the acquire permission on every requested lock.
 func (s *Service) mayWait(w *waiter) bool {
-	return !slices.ContainsFunc(w.requested, func(r history.LockRequest) bool {
+	return !w.isRevoked && !slices.ContainsFunc(w.requested, func(r history.LockRequest) bool {
 		return !s.acl.May(w.session.principal, history.Acquire, r.Path)
 	})
 }
@@ -139,4 +165,5 @@ func (s *Service) review() {
 			s.evictWaiter(w, history.EndForbidden)
 		}
 	})
+	s.isRevoking = s.isRevoking && s.reviewing.next != 0
 }

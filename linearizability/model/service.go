@@ -26,7 +26,10 @@ type Service struct {
 	// rechecks their permissions after an ACL change. reordered is set if the new queue order has not
 	// been checked for deadlocks yet.
 	requeueing, reviewing pass
-	reordered             bool
+	// revokedNames lists the revocations by name. isRevoking is set from such a revocation until reviewing completes.
+	revokedNames []history.RevokedCertificate
+	isRevoking   bool
+	reordered    bool
 
 	lastSession    uint64
 	lastWaiter     uint64

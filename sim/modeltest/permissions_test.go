@@ -29,6 +29,11 @@ func (w *world) setACL(r engine.Request) engine.Command {
 	if w.chance(20) {
 		c.Version++
 	}
+	if w.chance(5) {
+		c.List.Revoked = []authz.Revoked{{Principal: pick(w, "p0", "p1", "p*", "q"), Before: 1 + w.rng.Int64N(8)}}
+	} else if w.chance(10) {
+		c.List.Revoked = []authz.Revoked{{Principal: "p1", Serial: "af"}}
+	}
 	if w.chance(8) {
 		return c // an empty ACL allows everything
 	}
@@ -66,9 +71,6 @@ func (w *world) setACL(r engine.Request) engine.Command {
 		for i := range c.List.Quotas {
 			c.List.Quotas[i].Limiters, c.List.Quotas[i].Runs = w.rng.Uint32N(4), w.rng.Uint32N(6)
 		}
-	}
-	if w.chance(10) {
-		c.List.Revoked = []authz.Revoked{{Principal: pick(w, "p0", "p1", "q"), Before: 1 + w.rng.Int64N(2)}}
 	}
 	c.List.Sort()
 	return c

@@ -220,7 +220,7 @@ const (
 	EndReason_END_REASON_BROKEN EndReason = 9
 	// A grant was revoked, or a wait ended, because it blocked an older owner.
 	EndReason_END_REASON_WOUNDED EndReason = 10
-	// A wait ended because the session's principal has lost the permission to acquire the lock.
+	// A wait ended because the session's principal was revoked or lost the permission to acquire the lock.
 	EndReason_END_REASON_FORBIDDEN EndReason = 12
 	// The caller stopped retrying a queued lease request before it received the grant.
 	EndReason_END_REASON_ABANDONED EndReason = 13

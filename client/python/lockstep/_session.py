@@ -27,7 +27,7 @@ _WAIT_ENDS = {
     "wait_timed_out": ("aborted", "timed out waiting for the lock", "timed_out"),
     "deadlock": ("aborted", "deadlock detected: release your locks, then try again; see `lockstep deadlocks`", "deadlock"),
     "wounded": ("aborted", "an older request needs the lock first: release your locks, then try again", "deadlock"),
-    "forbidden": ("permission_denied", "permission denied: the acquire permission was removed while waiting", "forbidden"),
+    "forbidden": ("permission_denied", "permission denied: access was removed or revoked while waiting", "forbidden"),
     "moved": ("unavailable", "the lock is moving to another cluster", "moving"),  # the retry is redirected to the new owner
 }
 

@@ -22,7 +22,7 @@ const WAIT_ERRORS: Record<string, Error> = {
   wait_timed_out: TIMED_OUT,
   deadlock: new DeadlockError("deadlock detected: release your locks, then try again; see `lockstep deadlocks`", "deadlock"),
   wounded: new DeadlockError("an older request needs the lock first: release your locks, then try again", "deadlock"),
-  forbidden: new DeniedError("permission denied: the acquire permission was removed while waiting", "forbidden"),
+  forbidden: new DeniedError("permission denied: access was removed or revoked while waiting", "forbidden"),
   moved: new RejectedError("the lock is moving to another cluster", "moving"), // the retry is redirected to the new owner
 };
 
