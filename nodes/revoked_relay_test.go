@@ -1,6 +1,7 @@
 package nodes_test
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -53,4 +54,33 @@ func TestLaggingFollowerEnforcesRevocation(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The leader accepts the request while the revocation is still waiting to be proposed.
+func TestRequestQueuedBehindItsRevocationIsDropped(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		ops, _ := governed(t, c)
+		admit := func(principal string) handled {
+			caller, err := c.Node(c.Leader()).Admit(transport.Peer{Principal: principal, Serial: "ab", Issued: time.Unix(1000, 0)})
+			require.NoError(t, err)
+			return handled{caller, t}
+		}
+		thief, other := admit("stranger"), admit("stranger")
+		session := thief.open()
+		for _, follower := range c.Followers() {
+			c.Net().SetLatency(c.Leader(), follower, 50*time.Millisecond)
+		}
+		revocation := aclFrame(ops, 1, allow("ops", "/", authz.Admin), allow("stranger", "/mine", authz.Acquire))
+		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Principal: "stranger", Before: 2000}}
+
+		var requests sync.WaitGroup
+		requests.Go(func() { other.open() }) // keeps an entry in flight
+		sleep(c, 5*time.Millisecond)
+		requests.Go(func() { assert.NotNil(t, ops.ops.Must(revocation).GetDone()) })
+		sleep(c, 20*time.Millisecond)
+		_, err := serve.Handle(t.Context(), thief.Caller, acquire(session, 1, "/mine", 0))
+		requests.Wait()
+		assert.Error(t, err)
+		assert.NotNil(t, ops.acquire("/mine"), "the lock is still free")
+	})
 }

@@ -71,7 +71,7 @@ func runCommand(q *request) {
 func (q *request) propose() error { return q.proposeFor(q) }
 
 func (q *request) proposeFor(done propose.Completion) error {
-	from := propose.Caller{Principal: q.Principal(), Quota: q.conn.lookUp(q.server).quota.Requests, Batch: q.span.Batch()}
+	from := propose.Caller{Principal: q.Principal(), Quota: q.conn.lookUp(q.server).quota.Requests, Batch: q.span.Batch(), Access: q}
 	from.Origin = replica.Origin{Relay: q.conn.key.node, Address: q.conn.client.Address, Credential: q.conn.client.Serial}
 	from.Exhausted = from.Quota > 0 && q.server.limiter.exhausted(from.Principal, from.Quota, q.server.clocks.Mono.Now())
 	q.expect()
@@ -82,7 +82,13 @@ func (q *request) proposeFor(done propose.Completion) error {
 	return err
 }
 
-var _ propose.Completion = (*request)(nil)
+var (
+	_ propose.Access     = (*request)(nil)
+	_ propose.Completion = (*request)(nil)
+)
+
+// IsRevoked implements propose.Access.
+func (q *request) IsRevoked() bool { return q.conn.lookUp(q.server).revoked != "" }
 
 // Decided implements propose.Completion.
 func (q *request) Decided(result engine.Result) {

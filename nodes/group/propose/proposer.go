@@ -66,6 +66,14 @@ type Caller struct {
 	Exhausted bool
 	// Batch, if not nil, is filled in before the command's Completion is called, unless the command was never proposed.
 	Batch *Batch
+	// Access, if not nil, is checked just before the command is proposed.
+	Access Access
+}
+
+// Access lets a Proposer drop commands whose credentials were revoked while they were queued.
+type Access interface {
+	// IsRevoked reports whether an applied entry has revoked the caller's credentials. It must not block.
+	IsRevoked() bool
 }
 
 // Batch describes the log entry that contained a command.
@@ -309,14 +317,19 @@ func (p *Proposer) await() bool {
 	return true
 }
 
-// grab dequeues the next batch, failing any commands that were canceled. It returns nil if none remain.
+// grab dequeues the next batch, failing any commands that were canceled or whose credentials were revoked.
+// It returns nil if none remain.
 func (p *Proposer) grab() []pending {
 	for {
 		batch := p.cut()
 		if batch == nil {
 			return nil
 		}
-		wanted := slices.DeleteFunc(batch, func(w pending) bool {
+		wanted := slices.DeleteFunc(p.splitAfterACLChange(batch), func(w pending) bool {
+			if w.Access != nil && w.Access.IsRevoked() {
+				w.done.Failed(ErrOver)
+				return true
+			}
 			if w.asker.Err() == nil {
 				return false
 			}
@@ -328,6 +341,19 @@ func (p *Proposer) grab() []pending {
 			return wanted
 		}
 	}
+}
+
+// splitAfterACLChange requeues the commands that follow an ACL change, and returns the others. The change is
+// applied before the next batch is checked, so no command follows the revocation of its credentials in the log.
+func (p *Proposer) splitAfterACLChange(batch []pending) []pending {
+	for i := 1; i < len(batch); i++ {
+		if _, changesACL := batch[i-1].command.(*engine.SetACL); changesACL {
+			p.requeue(batch[i:])
+			clear(batch[i:])
+			return batch[:i]
+		}
+	}
+	return batch
 }
 
 // cut dequeues up to one entry's worth of commands, internal commands first. It returns nil if the
