@@ -15,7 +15,7 @@ var permissionsKinds = []Kind{{
 	Name: "permissions", Family: clientFamily, Needs: CanGovern, MinDuration: 200 * time.Millisecond,
 	Tests: withinPermissions,
 	Does: "an operator sets an access control list: " +
-		"some clients lose permissions, and quotas apply to principals and namespaces",
+		"some clients lose permissions or have their older credentials revoked, and quotas apply to principals and namespaces",
 	Heals: "the operator removes the list",
 	takes: []parameter{
 		func(v *values) planfield.Field { return planfield.OneOf("who", &v.permissions.who, whoHas, 0) },
@@ -33,6 +33,9 @@ var permissionsKinds = []Kind{{
 		func(v *values) planfield.Field { return bound("locks", &v.permissions.locks) },
 		func(v *values) planfield.Field { return bound("waiters", &v.permissions.waiters) },
 		func(v *values) planfield.Field { return bound("namespace", &v.permissions.namespace) },
+		func(v *values) planfield.Field {
+			return planfield.OneOf("revoke", &v.permissions.revoke, revokedPrincipals, 0)
+		},
 	},
 	begin: givePermissions,
 }}
@@ -48,6 +51,9 @@ type Governance interface {
 type AccessList struct {
 	Rules  []AccessRule
 	Quotas []AccessQuota
+	// Revoke, if set, is a principal or pattern to revoke, which ends its queued requests. The revocation
+	// predates the certificates that clients are using, so they can continue.
+	Revoke string
 }
 
 // AccessRule gives a permission, such as "acquire", to a principal at a path and everywhere below it.
@@ -74,14 +80,15 @@ const allClients = "client*"
 // permissions describes an ACL with up to three rules: one for selected clients under a path, one for
 // all clients on all paths, and one for the selected clients on a similarly named path.
 type permissions struct {
-	who, may, all, beside               uint8
+	who, may, all, beside, revoke       uint8
 	at                                  string
 	sessions, locks, waiters, namespace int
 }
 
 var (
-	whoHas           = []string{"client", "client1", allClients}
-	permissionsGiven = []string{"nothing", "read", "acquire", "value", "force", "admin"}
+	whoHas            = []string{"client", "client1", allClients}
+	revokedPrincipals = []string{"none", "client", allClients}
+	permissionsGiven  = []string{"nothing", "read", "acquire", "value", "force", "admin"}
 	// neighbours pairs workload paths that share a string prefix but are not ancestor and descendant.
 	neighbours = map[string]string{"/a": "/ab", "/ab": "/a", "/a/b": "/a/bc", "/b": "/b-1", "/z/0": "/z/00", "/a-b": "/a/b"}
 )
@@ -124,6 +131,9 @@ func (f *permissions) list() AccessList {
 	}
 	if f.namespace > 0 {
 		l.Quotas = append(l.Quotas, AccessQuota{Namespace: "/", Locks: uint32(f.namespace)})
+	}
+	if f.revoke != 0 {
+		l.Revoke = revokedPrincipals[f.revoke]
 	}
 	return l
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"lockstep/chaos/fault"
 	"lockstep/client"
@@ -39,6 +40,9 @@ func Govern(ctx context.Context, c *client.Client, list fault.AccessList) error 
 	now, err := admin.New(c).Access(ctx)
 	if err != nil {
 		return err
+	}
+	if list.Revoke != "" { // a revocation only has an effect if its time is later than the previous one
+		next.Revoked = []admin.RevokedCertificate{{Principal: list.Revoke, Before: time.Unix(int64(now.Version)+1, 0)}}
 	}
 	return admin.New(c).SetACL(ctx, next, now.Version, true /* allowLockout */)
 }

@@ -43,7 +43,7 @@ var errStopped = errors.New("world: process stopped on request")
 
 func (w *World) newClient(name, principal string, number uint64) (*process, error) {
 	c := &process{machine: w.newMachine(name), number: number, principal: principal}
-	return c, w.join(name, simnet.AsClient(principal), c.clocks)
+	return c, w.join(name, simnet.Identity{Principal: principal, Issued: fakeIssueTime()}, c.clocks)
 }
 
 // StartClient implements fault.Clients.

@@ -128,7 +128,7 @@ func (v *gatewayConn) CertificatePeer() (transport.Peer, error) {
 	if err != nil {
 		return transport.Peer{}, err
 	}
-	return transport.Peer{Principal: c.principal, Address: host, Transport: transport.TCP}, nil
+	return transport.Peer{Principal: c.principal, Issued: fakeIssueTime(), Address: host, Transport: transport.TCP}, nil
 }
 
 func (*gatewayConn) MarkAuthenticated() {}

@@ -122,6 +122,9 @@ func (w *World) Backup(ctx context.Context) error {
 
 // Govern implements fault.Governance. Like `lockstep acl`, it changes every cluster of a federation.
 func (w *World) Govern(ctx context.Context, list fault.AccessList) (err error) {
+	if len(w.clusters) > 1 {
+		list.Revoke = "" // revocation times would differ between clusters, which prevents moves and activations
+	}
 	for _, cluster := range w.clusters {
 		err = errors.Join(err, cluster.setACL(ctx, list))
 	}

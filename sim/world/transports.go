@@ -119,6 +119,9 @@ func validity() certs.Validity {
 	return certs.Validity{Now: trueWall().Add(-time.Hour), For: validFor}
 }
 
+// fakeIssueTime returns the issue time of client identities without TLS. It is later than the revocations in a run.
+func fakeIssueTime() time.Time { return time.Date(1999, time.January, 1, 0, 0, 0, 0, time.UTC) }
+
 // trueWall returns the accurate wall-clock time.
 func trueWall() time.Time {
 	return time.Now() //nolint:forbidigo // runs in virtual time
