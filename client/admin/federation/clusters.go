@@ -82,7 +82,13 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 	if err := cmp.Or(s.failures(), v.checkUnique(c), o.checkConflicts(ctx, s, v)); err != nil {
 		return "", err
 	}
-	if _, listed := s.member(c.name); !listed || !c.isActive() {
+	_, listed := s.member(c.name)
+	// A new cluster's own table does not prove that it has joined, because a revoked operator can write it.
+	if listed && c.isActive() && c.name != o.home.Name() && !c.isListedBy(o.members()) {
+		return "", reject("cluster %s is active, but no other cluster lists it: if the others were restored, activate them first; "+
+			"otherwise add an empty cluster", c.name)
+	}
+	if !listed || !c.isActive() {
 		if err := o.join(ctx, s, c, opts); err != nil {
 			return "", err
 		}

@@ -1,6 +1,7 @@
 package federation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
@@ -21,7 +22,8 @@ func (o *Operator) shareRevocations(ctx context.Context, s *Status, copied func(
 }
 
 // mergeRevocations copies all revocations and the strictest password limits to every cluster. Limits are not
-// copied from inactive to active clusters, because a backup may predate a password extension. copied may be nil.
+// copied from inactive to active clusters, because a backup may predate a password extension. Nothing is copied
+// from an untrusted cluster (see isTrustedAmong). copied may be nil.
 func mergeRevocations(ctx context.Context, all []*cluster, copied func(Difference)) error {
 	// Repeat until nothing changes, because applying a revocation can revoke passwords, and those
 	// revocations must be copied too.
@@ -38,6 +40,9 @@ func mergeRevocations(ctx context.Context, all []*cluster, copied func(Differenc
 		changed := false
 		for i, c := range all {
 			for k, source := range all {
+				if !source.isTrustedAmong(all) {
+					continue
+				}
 				part, err := c.restrict(ctx, source, lists[i], lists[k])
 				failed = errors.Join(failed, c.wrap(err))
 				if err != nil || part == "" {
@@ -54,6 +59,43 @@ func mergeRevocations(ctx context.Context, all []*cluster, copied func(Differenc
 		}
 	}
 	return reject("revocations or password limits keep changing: try again")
+}
+
+// isTrustedAmong reports whether c's revocations may be copied to other clusters. A cluster without routes
+// started without the federation's revocations, so a revoked operator may have written to it. It is only
+// trusted if no cluster has more recent data.
+func (c *cluster) isTrustedAmong(all []*cluster) bool {
+	return !slices.ContainsFunc(all, func(other *cluster) bool { return other.recency() > c.recency() })
+}
+
+// checkRevocationsKnown returns an error if c is untrusted and has a revocation that source lacks.
+// Revocations cannot be deleted, so it would spread as soon as c is active.
+func (c *cluster) checkRevocationsKnown(ctx context.Context, source *cluster) error {
+	if c.isTrustedAmong([]*cluster{source}) {
+		return nil
+	}
+	have, err := readAccess(ctx, c.client)
+	if err != nil {
+		return c.wrap(err)
+	}
+	known, err := readAccess(ctx, source.client)
+	if err != nil {
+		return source.wrap(err)
+	}
+	// A cluster that has a revoked password adds one entry for it, labeled with the password's principal.
+	mayRelabel := map[string]bool{}
+	for _, r := range known.Revoked {
+		mayRelabel[r.Password] = r.Password != ""
+	}
+	for _, r := range known.Missing(have.Revoked) {
+		if !mayRelabel[r.Password] {
+			return reject("cluster %s has no routes, but has revocations that are missing in %s, such as %q. A revoked operator key may "+
+				"have added them: recreate %[1]s, either empty or from its backup. If you added them yourself, repeat them on %[2]s instead",
+				c.name, source.name, cmp.Or(r.Password, r.Serial, r.Principal))
+		}
+		delete(mayRelabel, r.Password)
+	}
+	return nil
 }
 
 // restrict copies missing revocations or stricter password limits from source to c. It stores c's new

@@ -151,6 +151,11 @@ func (o *Operator) refreshSettings(ctx context.Context, c *cluster, all []*clust
 	if err := c.checkPasswordsKnown(ctx, trusted); err != nil {
 		return err
 	}
+	for _, other := range all { // if another cluster's revocation is legitimate, c must not serve without it
+		if err := other.checkRevocationsKnown(ctx, source); err != nil {
+			return err
+		}
+	}
 	if !source.isActive() { // the backups may differ in age
 		for _, other := range trusted {
 			if err := source.copyPasswords(ctx, other); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
@@ -201,5 +202,55 @@ func TestRemovedClusterServesNoWatch(t *testing.T) {
 		defer stop()
 		_, err, _ := next()
 		require.ErrorContains(t, err, "cluster a owns the path")
+	})
+}
+
+func (b *fixture) revokeApp(cluster string) {
+	revocation := []admin.RevokedCertificate{{Principal: "app", Before: time.Unix(1000, 0)}}
+	require.NoError(b.t, admin.New(b.at(cluster)).RevokeCredentials(b.t.Context(), revocation, false /* allowLockout */))
+}
+
+func (b *fixture) revocations(cluster string) []admin.RevokedCertificate {
+	now, err := admin.New(b.at(cluster)).Access(b.t.Context())
+	require.NoError(b.t, err)
+	return now.Revoked
+}
+
+func TestRevocationsOfAWipedClusterAreRejected(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		b.Clusters["b"].Restore(nil)
+		b.revokeApp("b")
+		for _, from := range []string{"", "a"} {
+			require.ErrorContains(t, b.NewOperator(t, "a").Sync(t.Context(), federation.SyncOptions{From: from}), "inactive")
+		}
+		require.ErrorContains(t, b.activate("a", "b"), "has revocations that are missing in a")
+		require.Empty(t, b.revocations("a"))
+		require.Empty(t, b.revocations("c"))
+
+		b.revokeApp("c")
+		b.Activate(t, "a", "b")
+	})
+}
+
+func TestRevocationsOfANewClusterAreRejected(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		ctx, addresses := t.Context(), b.StartCluster(t, "d").Addresses()
+		b.revokeApp("d")
+		_, err := b.Operator.Add(ctx, addresses, federation.SyncOptions{})
+		require.ErrorContains(t, err, "has revocations that are missing in a")
+
+		// The attacker makes the cluster look like an active member.
+		d := admin.New(b.at("d"))
+		own, _, err := d.Routes(ctx)
+		require.NoError(t, err)
+		forged, _, err := admin.New(b.at("a")).Routes(ctx)
+		require.NoError(t, err)
+		forged.Cluster, forged.Confirmed = "d", false
+		forged.Clusters = forged.Clusters.Merge(routes.Cluster{Name: "d", Epoch: own.Self().Epoch, Revision: 1, Addresses: addresses})
+		require.NoError(t, d.SetClusters(ctx, admin.ClusterUpdate{Federation: forged.Federation, Clusters: forged.Clusters}))
+		require.NoError(t, d.ActivateCluster(ctx, forged, admin.Assertions{}))
+		_, err = b.Operator.Add(ctx, addresses, federation.SyncOptions{})
+		require.ErrorContains(t, err, "no other cluster lists it")
+		require.Empty(t, b.revocations("a"))
 	})
 }

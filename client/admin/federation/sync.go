@@ -80,7 +80,7 @@ func (o *Operator) exchange(ctx context.Context, names ...string) error {
 type SyncOptions struct {
 	// From, if set, is the cluster whose permissions, quotas, rules and passwords are copied to all
 	// others. Passwords that exist only on other clusters are kept and reported as an error. Revocations
-	// and the strictest password limits are always propagated, even if From is empty.
+	// and the strictest password limits are propagated even if From is empty, except from a cluster that has no routes.
 	From string
 	// Copied, if not nil, is called for each difference that was resolved.
 	Copied func(Difference)

@@ -90,6 +90,23 @@ func (e *everywhere) readLists(ctx context.Context, op string) []*admin.Access {
 	return lists
 }
 
+// trustedLists returns a copy of lists with nil for the clusters that have no routes. Revoked operator
+// credentials may still work on such a cluster, so its ACL must not affect the others.
+func (e *everywhere) trustedLists(ctx context.Context, lists []*admin.Access) []*admin.Access {
+	if len(lists) == 1 {
+		return lists
+	}
+	trusted := make([]*admin.Access, len(lists))
+	e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
+		table, _, err := admin.New(c).Routes(ctx)
+		if table != nil && len(table.Routes) > 0 {
+			trusted[i] = lists[i]
+		}
+		return err
+	})
+	return trusted
+}
+
 // checkComplete returns an error if a new or replacement cluster may have missed the change. A cluster
 // is added to the routing tables before it copies revocations, and we read the tables after making the
 // change. The cluster has therefore either copied the change or appears in the tables.

@@ -122,13 +122,17 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 	text := strings.TrimSpace(string(data))
 	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
 		id, _ := password.ID(text)
-		if slices.ContainsFunc(lists, revokesPassword(id)) { // only warn, because an error would block deployments
+		trusted := e.trustedLists(cmd.Context(), lists)
+		if e.first() < 0 {
+			return e.err()
+		}
+		if slices.ContainsFunc(trusted, revokesPassword(id)) { // only warn, because an error would block deployments
 			out.Notef("the password %s is permanently revoked: put a new one in %s.", id, prose.Escape(file))
 			p.ID = id
 			storeRevocations(cmd.Context(), e, admin.RevokedCertificate{Principal: p.Principal, Password: id})
 			return errors.Join(render.WritePassword(out.Stdout, format, render.Password{Password: p, State: render.PasswordRevoked}), e.err())
 		}
-		source := max(e.first(), slices.IndexFunc(lists, hasPassword(id))) // prefer a cluster that already has the password's limits
+		source := max(e.first(), slices.IndexFunc(trusted, hasPassword(id))) // prefer a cluster that already has the password's limits
 		list, operator := lists[source].ACL, admin.New(e.clusters[source])
 		ctx, cancel := context.WithTimeout(cmd.Context(), conn.Timeout)
 		defer cancel()
@@ -211,8 +215,9 @@ func revokePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:        "revoke ID",
 		SuggestFor: []string{"delete", "rm"},
 		Short:      "Permanently revoke a password",
-		Long: `Revoke a password, given its ID or the full password. Open requests and watches are canceled
-immediately, but locks remain held until they expire or are force-released.
+		Long: `Revoke a password, given its ID or the full password. Its connections are closed immediately,
+but its locks remain held, and requests that its sessions have queued can still be granted. If
+the password has leaked, use "lockstep acl revoke PRINCIPAL", which cancels those requests.
 
 Exit codes are the same as for "lockstep acl revoke".`,
 		Example: `  lockstep passwords revoke 3f9a0c51d27e`,

@@ -71,6 +71,30 @@ func (w *world) revoke() {
 	}
 }
 
+// repeatRevocations follows the advice of a rejected activation: the operator repeats the revocations
+// of clusters without routes on the other members.
+func (w *world) repeatRevocations(members []*site) {
+	asOperator := func(s *site, do func(context.Context, *admin.Client)) {
+		host := s.Net().Host(fmt.Sprint("operator", w.clients.Add(1)), simnet.AsClient("operator"))
+		w.withClient(s, host, func(ctx context.Context, c *client.Client) { do(ctx, admin.New(c.Home())) })
+	}
+	var revocations []admin.RevokedCertificate
+	for _, s := range members {
+		if table := s.table.Load(); table != nil && len(table.Routes) == 0 {
+			asOperator(s, func(ctx context.Context, a *admin.Client) {
+				if list, err := a.Access(ctx); err == nil {
+					revocations = append(revocations, list.Revoked...)
+				}
+			})
+		}
+	}
+	for _, s := range members {
+		asOperator(s, func(ctx context.Context, a *admin.Client) {
+			w.logf("repeat %d revocations at %v: %v", len(revocations), s, a.RevokeCredentials(ctx, revocations, false /* allowLockout */))
+		})
+	}
+}
+
 func (w *world) checkCredentials(s *site) {
 	leader := s.Leading()
 	if leader == "" {

@@ -113,6 +113,7 @@ func (w *world) repair() {
 	w.stopOldClusters()
 	members := filter(w.currentSites(), func(s *site) bool { return slices.Contains(w.memberNames(), s.Name()) })
 	if !w.activateAll(members) {
+		w.repeatRevocations(members)
 		// After a total loss, the operator has to reload the ACL and passwords.
 		for _, s := range members {
 			w.deploySettings(s)

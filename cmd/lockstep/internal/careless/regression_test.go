@@ -1,11 +1,15 @@
 package careless
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/transport/simnet"
 )
 
 // withInactiveCopy starts clusters a and b. It then starts a second, empty cluster named b and points
@@ -38,5 +42,18 @@ func TestRevocationFailsWhileAPredecessorMayServe(t *testing.T) {
 func TestACLChangeReachesAnInactiveCluster(t *testing.T) {
 	withInactiveCopy(t, func(w *world, a *site) {
 		require.True(w.t, w.execute(w.loadACL(a)).ok())
+	})
+}
+
+func TestPasswordImportIgnoresRevocationsOfAWipedCluster(t *testing.T) {
+	withInactiveCopy(t, func(w *world, a *site) {
+		victim, wiped := passwords[0], w.sites[len(w.sites)-1]
+		w.withClient(wiped, wiped.Net().Host("thief", simnet.AsClient("operator")), func(ctx context.Context, c *client.Client) {
+			forged := []admin.RevokedCertificate{{Password: victim.passwordID}}
+			require.NoError(w.t, admin.New(c.Home()).RevokeCredentials(ctx, forged, false /* allowLockout */))
+		})
+		w.execute(w.issuePassword(a, victim))
+		_, err := a.Node(a.Leading()).Authenticate(w.t.Context(), victim.principal, victim.password(), thiefAddress)
+		require.NoError(w.t, err)
 	})
 }
