@@ -183,22 +183,6 @@ func (v Resolver) Postdated(r admin.RevokedCertificate) (all []admin.RevokedCert
 	return all
 }
 
-// Holders returns the affected principals that are holding or waiting for locks.
-func (v Resolver) Holders(revocations []admin.RevokedCertificate) (principals []string) {
-	for _, list := range v.Lists {
-		for _, usage := range list.Usage {
-			named := func(r admin.RevokedCertificate) bool {
-				return r.Principal == usage.Principal || matchesName(r, admin.Credential{Principal: usage.Principal})
-			}
-			if usage.Locks+usage.Waiters > 0 && slices.ContainsFunc(revocations, named) {
-				principals = append(principals, usage.Principal)
-			}
-		}
-	}
-	slices.Sort(principals)
-	return slices.Compact(principals)
-}
-
 // credentials returns the known certificates and passwords whose principals resemble r's.
 func (v Resolver) credentials(r admin.RevokedCertificate) []admin.Credential {
 	all := v.Find(r)

@@ -76,9 +76,3 @@ func TestUnseenSerialIsNotMistakenForADecimalOne(t *testing.T) {
 		assert.ErrorContains(t, err, "use 0x16 or 0x10")
 	}
 }
-
-func TestHoldersOfRevokedCredentials(t *testing.T) {
-	usage := []admin.Usage{{Principal: "ann", Waiters: 1}, {Principal: "andy"}, {Principal: "bob", Locks: 1}, {Principal: "ci", Locks: 1}}
-	v := Resolver{Lists: []*admin.Access{{Usage: usage}, {Usage: usage}}}
-	assert.Equal(t, []string{"ann", "ci"}, v.Holders([]admin.RevokedCertificate{byName("an*"), {Principal: "ci", Serial: "a1"}}))
-}

@@ -17,7 +17,6 @@ import (
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/engine/authz"
-	"lockstep/internal/prose"
 )
 
 // confirmInterval is how often to poll nodes while waiting for them to apply a revocation.
@@ -30,6 +29,9 @@ func revokeCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Revoke all certificates and passwords issued to a principal so far, and close their connections.
 Credentials issued later are accepted. A trailing * in PRINCIPAL matches any suffix. Revocation
 cannot be undone, so preview it with --dry-run.
+
+All of the principal's queued requests are canceled, unless you use --serial. Its locks remain
+held until they expire or are force-released.
 
 Use node/ID or node/* for node certificates. By default, certificates that members are still
 using remain valid, so renew them first. If a node key has leaked, you must also rotate the CA.`,
@@ -226,9 +228,8 @@ func (r *revocation) confirm(ctx context.Context, out cli.Output) (closed []rend
 	if len(closed) == 0 && len(nodes) > 0 {
 		out.Notef("no matching connection was open on %s.", strings.Join(nodes, ", "))
 	}
-	for _, principal := range r.resolver.Holders(r.entries) {
-		out.Notef("%s still has locks or queued requests (see `lockstep sessions`). Use `lockstep acl remove` to cancel the requests and "+
-			"`lockstep release --force` to release the locks.", prose.Escape(principal))
+	for _, advice := range revocationAdvice(r.resolver.Lists, r.entries) {
+		out.Notef("%s", advice)
 	}
 	return closed, errors.Join(errors.Join(errs...), r.checkComplete(ctx), r.unmatched("is"))
 }

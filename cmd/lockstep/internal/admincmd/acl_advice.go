@@ -1,0 +1,90 @@
+package admincmd
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/acledit"
+	"lockstep/engine/authz"
+	"lockstep/internal/prose"
+)
+
+const operatorAdvice = "a new or wiped cluster has no revocations, and a restored one only has those in its backup. A revoked operator " +
+	"credential can still administer and activate such a cluster. If one has leaked, switch to a new operator name, remove the old name " +
+	"from the ACL and from the \"operators\" option of all current and future nodes, and take new backups. " +
+	"See docs/operate/access-control.md."
+
+// revocationAdvice describes the access that remains after revocations, and how to end it.
+func revocationAdvice(lists []*admin.Access, revocations []admin.RevokedCertificate) (advice []string) {
+	locks, waiters := map[string]uint32{}, map[string]uint32{}
+	var added []admin.RevokedCertificate
+	for _, list := range lists {
+		added = append(added, list.Missing(revocations)...)
+		for _, usage := range list.Usage {
+			locks[usage.Principal] += usage.Locks
+			waiters[usage.Principal] += usage.Waiters
+		}
+	}
+	for _, principal := range slices.Sorted(maps.Keys(locks)) {
+		affects := func(r admin.RevokedCertificate) bool { return affectsPrincipal(r, principal) }
+		if !slices.ContainsFunc(revocations, affects) {
+			continue
+		}
+		cancelsWaiters := func(r admin.RevokedCertificate) bool { return !r.Before.IsZero() && affects(r) }
+		if waiters[principal] > 0 && !slices.ContainsFunc(added, cancelsWaiters) {
+			advice = append(advice, waiterAdvice(lists[0].Principal, principal, waiters[principal]))
+		}
+		if locks[principal] > waiters[principal] { // the lock count includes requested locks
+			advice = append(advice, fmt.Sprintf("%s may still hold locks. List them with `lockstep locks --client %s`. Once a holder has stopped, "+
+				"release its lock with `lockstep release PATH --force --now --token TOKEN`.",
+				prose.Escape(principal), prose.ShellArg(principal, "PRINCIPAL")))
+		}
+	}
+	if slices.ContainsFunc(revocations, func(r admin.RevokedCertificate) bool { return mayAffectOperator(lists, r) }) {
+		advice = append(advice, operatorAdvice)
+	}
+	return advice
+}
+
+func waiterAdvice(caller, principal string, waiters uint32) string {
+	remains := fmt.Sprintf("%s has queued requests (%d) that can still be granted, even if the revoked credential sent them. ",
+		prose.Escape(principal), waiters)
+	command := "lockstep acl revoke " + prose.ShellArg(principal, "PRINCIPAL")
+	if principal == caller { // callers cannot revoke the credential that they are using
+		return remains + "To cancel them, run `" + command + " --before TIME`, which also revokes its credentials issued before TIME."
+	}
+	return remains + "To cancel them, run `" + command + "`, which also revokes all of its other credentials. " +
+		"Add --before TIME to keep the newer ones."
+}
+
+// affectsPrincipal reports whether r revokes some of a principal's credentials.
+func affectsPrincipal(r admin.RevokedCertificate, principal string) bool {
+	if r.Before.IsZero() { // the label of a serial number may use any case
+		r.Principal, principal = strings.ToLower(r.Principal), strings.ToLower(principal)
+	}
+	return acledit.Revocation(r).MatchesPrincipal(principal)
+}
+
+// mayAffectOperator reports whether r may revoke an operator's credential. The nodes' operators option is not
+// visible to clients, so a principal without rules, such as a former operator, is assumed to be listed in it.
+func mayAffectOperator(lists []*admin.Access, r admin.RevokedCertificate) bool {
+	if acledit.Revocation(r).OfNode() {
+		return false
+	}
+	return slices.ContainsFunc(lists, func(list *admin.Access) bool {
+		hasRules := false
+		for _, rule := range list.Rules {
+			if !authz.Matches(rule.Principal, r.Principal) && !affectsPrincipal(r, rule.Principal) {
+				continue
+			}
+			if rule.Path == "/" && rule.Permissions&admin.PermissionAdmin != 0 {
+				return true
+			}
+			hasRules = hasRules || rule.Principal != "*"
+		}
+		return !hasRules && r.Password == "" // an empty cluster has no passwords
+	})
+}
