@@ -1,12 +1,15 @@
 package kubernetes
 
 import (
+	"os"
 	"os/exec"
 	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v4"
 
 	"lockstep/client/admin"
 	"lockstep/internal/testenv"
@@ -84,4 +87,21 @@ func everyQuota() string {
 		}
 	}
 	return strings.Join(set, ",")
+}
+
+func TestDefaultQuotasLeaveMemoryForLocks(t *testing.T) {
+	// These are the sizes in docs/deploy/requirements.md.
+	const limiterBytes, runBytes = 1700, 2400
+	var values struct {
+		Permissions struct{ Quotas []admin.Quota }
+		Resources   struct{ Limits struct{ Memory string } }
+	}
+	data, err := os.ReadFile("../../packaging/helm/lockstep/values.yaml")
+	require.NoError(t, err)
+	require.NoError(t, yaml.Unmarshal(data, &values))
+	require.Equal(t, "2Gi", values.Resources.Limits.Memory)
+	quota := values.Permissions.Quotas[0]
+	assert.Positive(t, quota.Limiters)
+	assert.Positive(t, quota.Runs)
+	assert.Less(t, int64(quota.Limiters)*limiterBytes+int64(quota.Runs)*runBytes, int64(2<<30/10))
 }

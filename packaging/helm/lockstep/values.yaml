@@ -76,9 +76,10 @@ permissions:
   rules: []
   # - {principal: shop, path: /shop, permissions: "acquire,value"}
 
-  # Quotas prevent clients from creating more locks than fit in memory.
+  # Quotas keep a client from exhausting memory. They apply to each principal, so lower them or raise
+  # the memory limit if you have many. These rate limiters and run records use up to 200 MiB.
   quotas:
-    - {principal: "*", sessions: 10000, locks: 100000, waiters: 10000}
+    - {principal: "*", sessions: 10000, locks: 100000, waiters: 10000, limiters: 50000, runs: 50000}
 
 # Passwords for the web UI, the HTTP API and Redis clients, imported from existing Secrets. Removing
 # an entry does not revoke the password.

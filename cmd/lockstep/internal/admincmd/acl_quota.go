@@ -22,6 +22,7 @@ Lowering a quota only affects new requests.
 A trailing * in PRINCIPAL matches any suffix, and the most specific match applies. Namespaces
 support --locks, --limiters and --runs. Use / to set the default for all namespaces.`,
 		Example: `  lockstep acl quota '*' --sessions 1000 --locks 10000 --waiters 1000 --requests 2000
+  lockstep acl quota '*' --limiters 50000 --runs 50000
   lockstep acl quota ci --locks 50 --priority-below 100
   lockstep acl quota / --locks 100000
   lockstep acl quota ci --locks 0`,
