@@ -90,7 +90,7 @@ func TestCurlAuthenticatesWithPassword(t *testing.T) {
 		return send("LeaseService/Acquire", append(credentials, "-d", `{"path": "`+path+`", "ttlMs": 600000, "waitMs": 600000}`)...)
 	}
 	run(0, "acl allow operator / admin")
-	run(0, "acl allow ci /ci")
+	run(0, "acl allow ci /ci admin")
 	run(0, "acl quota ci --locks 2")
 	text := run(0, "passwords issue ci --from 127.0.0.0/8")
 	foreign, _ := password.New()

@@ -204,7 +204,8 @@ func acceptsPassword(t *testing.T, c *harness.Cluster, password string) bool {
 
 func settingsReachAllClusters(t *testing.T, a, b *harness.Cluster) {
 	for _, line := range []string{
-		"acl allow operator / admin", "acl allow ann /far", "acl quota ann --locks 7", "acl allow thief /far", "acl revoke thief",
+		"acl allow operator / admin", "acl allow ann /far admin", "acl quota ann --locks 7", "acl allow thief /far admin",
+		"acl revoke thief",
 		"policy /far --queue priority",
 	} {
 		exitsWith(t, a, 0, line)
@@ -214,7 +215,7 @@ func settingsReachAllClusters(t *testing.T, a, b *harness.Cluster) {
 	exitsWith(t, b, 0, "acl", "ann", "(?s)REVOKED.*thief")
 	file := filepath.Join(t.TempDir(), "permissions.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(a.Must(t, "acl", "-o", "yaml")), 0o600))
-	a.Must(t, "acl", "allow", "bob", "/far")
+	a.Must(t, "acl", "allow", "bob", "/far", "admin")
 	exitsWith(t, a, 75, "acl load "+file, "the file has version")
 	exitsWith(t, b, 0, "acl", "bob")
 	password := a.Must(t, "passwords", "issue", "ann")

@@ -64,6 +64,7 @@ func TestUsageErrors(t *testing.T) {
 		{"permits and a mode", "lock /x --permits 1/5 --shared -- ls", "--permits cannot be used with --shared"},
 		{"a priority too high", "lock /x --priority 1001 -- ls", "must be between 0 and 1000"},
 		{"no such policy", "policy /x --queue lifo", `unknown policy "lifo"`},
+		{"no permission to allow", "acl allow ann /x", "PERMISSIONS is missing"},
 		{"no such permission", "acl allow ann /x fly", `lockstep acl allow: unknown permission "fly"`},
 		{"password without a principal", "passwords issue", "PRINCIPAL is missing"},
 		{"password that has expired", "passwords issue ci --expires 2001-01-01", "expected a future time"},

@@ -47,7 +47,7 @@ func recordData(t *testing.T) recordedData {
 	c := harness.StartCluster(t, oneNode("--raft-snapshot-threshold=64", "--raft-snapshot-interval=1s"))
 	cl := c.Client(t)
 	c.Must(t, "acl", "allow", "operator", "/", "admin")
-	c.Must(t, "acl", "allow", "ci", "/builds")
+	c.Must(t, "acl", "allow", "ci", "/builds", "admin")
 	c.Must(t, "lock", "/migration", "--once", "v1", "--", "true")
 	_, password, err := admin.New(cl).IssuePassword(t.Context(), "ci", "", admin.PasswordLimits{})
 	require.NoError(t, err)

@@ -41,7 +41,7 @@ func TestForbiddenValueIsAnError(t *testing.T) {
 		harness.MustLockstepd(s.T, "certs", "client", "web", "--ca-dir", s.cluster.Layout().PKI(), "--dir", dir)
 		s.set("/deploy", "closed")
 		s.cli("acl allow " + localcluster.Principal + " / admin")
-		s.cli("acl allow web /deploy/web")
+		s.cli("acl allow web /deploy/web admin")
 		c := s.openCold("", "LOCKSTEP_CA="+dir+"/ca.pem", "LOCKSTEP_CERT="+dir+"/client.pem", "LOCKSTEP_KEY="+dir+"/client-key.pem")
 		require.Empty(s, c.Do("get /deploy/web"))
 		c.Start("get /deploy").Expect("error Denied")

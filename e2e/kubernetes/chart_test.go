@@ -52,7 +52,7 @@ func install(t *testing.T, r *release) {
 
 	clients := r.documented("Connect applications")
 	r.write("values.yaml", clients[0])
-	r.run("lockstep acl allow operator / admin; lockstep acl allow thief /loot; lockstep acl revoke thief")
+	r.run("lockstep acl allow operator / admin; lockstep acl allow thief /loot admin; lockstep acl revoke thief")
 	r.run(clients[1])
 	r.run("kubectl rollout status statefulset/lockstep")
 	r.requireStops(1)

@@ -53,7 +53,7 @@ everything under it to a principal, which is the name in a client certificate.
 While the ACL is empty, any client can use any lock. Once you add a rule, access is denied
 unless a rule allows it.`,
 		Example: `  lockstep acl allow ops / admin          # first, add an operator
-  lockstep acl allow team-a /team-a       # team-a owns the namespace /team-a
+  lockstep acl allow team-a /team-a admin # team-a owns the namespace /team-a
   lockstep acl test team-b acquire /team-a/deploy
   lockstep acl usage                      # show usage by principal
   lockstep acl -o yaml > permissions.yaml; vi permissions.yaml; lockstep acl load permissions.yaml --dry-run`,
@@ -106,37 +106,29 @@ func addACLFlags(cmd *cobra.Command) *aclFlags {
 
 func allowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:        "allow PRINCIPAL PATH [PERMISSIONS]",
+		Use:        "allow PRINCIPAL PATH PERMISSIONS",
 		SuggestFor: []string{"add", "grant", "set"},
 		Short:      "Grant permissions to a principal",
-		Long: `Grant a comma-separated list of permissions on PATH and everything under it. The default is
-admin. A trailing * in PRINCIPAL matches any suffix.
+		Long: `Grant a comma-separated list of permissions on PATH and everything under it. A trailing * in
+PRINCIPAL matches any suffix.
 
 The first rule must grant admin on /, so that the cluster still has an operator.`,
 		Annotations: cmdline.Footer(permissionsHelp),
 		Example: `  lockstep acl allow ops / admin
-  lockstep acl allow team-a /team-a
+  lockstep acl allow team-a /team-a admin
   lockstep acl allow 'ci-*' /builds acquire,value`,
-		Args: cli.MinArgs(2, "PRINCIPAL", "PATH or /", "PERMISSIONS"),
+		Args: cli.ExactArgs("PRINCIPAL", "PATH or /", "PERMISSIONS"),
 	}
 	flags := addACLFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		rule := admin.AccessRule{Principal: args[0], Path: args[1], Permissions: admin.PermissionAdmin}
-		if err := checkRulePath(cmd, rule.Path); err != nil {
+		if err := checkRulePath(cmd, args[1]); err != nil {
 			return err
 		}
-		switch {
-		case len(args) == 3:
-			var err error
-			rule.Permissions, err = admin.ParsePermissions(args[2])
-			if err != nil {
-				return cli.Usagef("lockstep acl allow: %w", err)
-			}
-		case rule.Path == "/":
-			return cli.Usagef("lockstep acl allow: PERMISSIONS is required for /: specify what to grant %q, such as read (admin makes "+
-				"it an operator)",
-				rule.Principal)
+		permissions, err := admin.ParsePermissions(args[2])
+		if err != nil {
+			return cli.Usagef("lockstep acl allow: %w", err)
 		}
+		rule := admin.AccessRule{Principal: args[0], Path: args[1], Permissions: permissions}
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Permissions&admin.PermissionAdmin == 0) {
 				return admin.ACL{}, fmt.Errorf("%w; to add yourself, run: lockstep acl allow %s / admin",
