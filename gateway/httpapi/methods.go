@@ -47,9 +47,10 @@ func routes() map[string]route {
 		}
 	}
 	reflector := grpcreflect.NewStaticReflector(services...)
-	path, handler := grpcreflect.NewHandlerV1(reflector, readLimit(maxReflection))
+	options := connect.WithHandlerOptions(readLimit(maxReflection), connect.WithInterceptors(reflectionThrottle{}))
+	path, handler := grpcreflect.NewHandlerV1(reflector, options)
 	all[path+"ServerReflectionInfo"] = reflectionRoute(handler)
-	path, handler = grpcreflect.NewHandlerV1Alpha(reflector, readLimit(maxReflection))
+	path, handler = grpcreflect.NewHandlerV1Alpha(reflector, options)
 	all[path+"ServerReflectionInfo"] = reflectionRoute(handler)
 	return all
 }

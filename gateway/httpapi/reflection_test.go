@@ -1,0 +1,28 @@
+package httpapi
+
+import (
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"connectrpc.com/grpcreflect"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReflectionIsChargedPerRequest(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		b.allow("")
+		stream := grpcreflect.NewClient(b.user("nobody", "n1").overHTTP2(), "http://node", connect.WithGRPC()).NewStream(t.Context())
+		defer stream.Close()
+		timeRequests := func(n int) time.Duration {
+			began := clock.Now()
+			for range n {
+				_, err := stream.FileByFilename("lockstep/v1/client.proto")
+				require.NoError(t, err)
+			}
+			return clock.Since(began)
+		}
+		require.Zero(t, timeRequests(20), "describing every service once is not delayed")
+		require.Greater(t, timeRequests(80), 4*time.Second)
+	})
+}
