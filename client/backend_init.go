@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -75,8 +76,8 @@ func (i *clusterInitializer) sendRequest(ctx context.Context) error {
 	return nil
 }
 
-// chooseTarget returns a connection to a node that has a member list, unless any endpoint has data. The
-// node only checks the members that it lists, which omit those that were added later.
+// chooseTarget returns a connection to a node that has a member list, once every endpoint is known to be
+// empty. The node only checks the members that it lists, which omit those that were added later.
 func (i *clusterInitializer) chooseTarget(endpoints []dialResult) (*conn, error) {
 	var target *conn
 	var dialErr error
@@ -85,7 +86,9 @@ func (i *clusterInitializer) chooseTarget(endpoints []dialResult) (*conn, error)
 			return nil, e.err
 		}
 		if e.err != nil {
-			dialErr = e.err
+			if slices.Contains(i.cluster.cfg.Endpoints, e.address) {
+				dialErr = e.err
+			}
 			continue
 		}
 		w := e.conn.welcome
@@ -97,8 +100,11 @@ func (i *clusterInitializer) chooseTarget(endpoints []dialResult) (*conn, error)
 			target = e.conn
 		}
 	}
+	if dialErr != nil {
+		return nil, fmt.Errorf("every endpoint must respond, because it could have the data of an existing cluster: %w", dialErr)
+	}
 	if target == nil {
-		return nil, joined(errors.New("found no node that has the members option set"), dialErr)
+		return nil, errors.New("found no node that has the members option set")
 	}
 	return target, nil
 }

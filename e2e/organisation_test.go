@@ -256,9 +256,10 @@ func clientsIgnoreCommonName(t *testing.T, all []installedClient) {
 
 func TestCertificateDoesNotImplyAdmin(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.Options{Nodes: 1, Before: func(c *harness.Cluster) {
-		clientScript(t, c.Layout().NodeDir("n1"), "sed -i.old /^operators:/d "+filepath.Base(c.Layout().Config("n1")))
-	}})
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	c.Nodes[0].Kill(t)
+	clientScript(t, c.Layout().NodeDir("n1"), "sed -i.old /^operators:/d "+filepath.Base(c.Layout().Config("n1")))
+	c.Nodes[0].Start(t)
 	_, err := c.Client(t).Acquire(t.Context(), "/job")
 	require.NoError(t, err)
 	for _, line := range []string{

@@ -250,6 +250,7 @@ func wipedClusterNeedsCare(t *testing.T, a, b *harness.Cluster) {
 	b.Nodes[0].Kill(t)
 	b.Wipe(t, b.Nodes[0])
 	b.Nodes[0].Start(t)
+	b.Must(t, "init")
 	exitsWith(t, b, 0, "status --wait 1m", "DOWN: cluster b is inactive")
 	exitsWith(t, b, 75, "routes init "+harness.FederationName, "routes activate")
 	exitsWith(t, b, 69, "runs --timeout 1s", "inactive")
@@ -266,7 +267,7 @@ func doubleClaimStopsRouteChanges(t *testing.T, a, b *harness.Cluster) {
 	b.Nodes[0].Kill(t)
 	b.Wipe(t, b.Nodes[0])
 	b.Nodes[0].Start(t)
-	b.Must(t, "status", "--wait", "1m")
+	b.Must(t, "init")
 	b.Must(t, "routes", "activate", "b", "--first")
 	exitsWith(t, a, 70, "routes", "SPLIT BRAIN")
 	for _, command := range []string{"move /near --to b", "spread /near --yes", "balance", "remove b"} {

@@ -41,11 +41,11 @@ func initCluster(t *testing.T, c *nodestest.Cluster) error {
 
 func TestInitClusterNeedsEveryMember(t *testing.T) {
 	runOnEmptyNodes(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		c.Crash("n3")
+		c.Isolate("n3")
 		err := initCluster(t, c)
 		require.ErrorIs(t, err, client.ErrUnavailable)
-		require.ErrorContains(t, err, "cannot reach n3")
-		c.Restart("n3")
+		require.ErrorContains(t, err, "cannot reach")
+		c.Net().HealAll()
 		time.Sleep(time.Minute)
 		require.Empty(t, c.Leading(), "a failed request must not take effect later")
 		require.NoError(t, initCluster(t, c))
@@ -74,6 +74,8 @@ func TestInitClusterChecksUnlistedEndpoints(t *testing.T) {
 		c.Isolate("n1")
 		c.Restart("n1")
 		require.ErrorIs(t, initCluster(t, c), client.ReasonClusterExists)
+		c.Crash("n2")
+		require.ErrorIs(t, initCluster(t, c), client.ErrUnavailable)
 		require.Empty(t, c.Node("n1").ClusterID())
 	})
 }

@@ -48,7 +48,7 @@ func check(stdout io.Writer, loaded *nodeconfig.Loaded) error {
 		loaded.Explain(), userName(os.Geteuid()), credentials.Principal, credentials.NotAfter.UTC().Format("2006-01-02 15:04 MST"))
 	if len(loaded.Operators) == 0 {
 		fmt.Fprintln(stdout,
-			"Note: operators is empty. Unless the cluster already has ACL rules, no client can create it, or manage permissions or members.")
+			"Note: operators is empty. No client can create the cluster, or administer one that has no ACL rules.")
 	}
 	for _, warning := range warnings(&loaded.Settings, credentials) {
 		fmt.Fprintf(stdout, "Warning: %s.\n", warning)

@@ -142,7 +142,7 @@ func (r *release) documented(heading string) (blocks []string) {
 func (r *release) install(flags ...string) *workload {
 	r.t.Helper()
 	r.run("helm install lockstep $chart " + strings.Join(flags, " "))
-	r.run("kubectl rollout status deployment/" + r.name + "-console; lockstep init --timeout 5m")
+	r.run("kubectl rollout status deployment/" + r.name + "-console; lockstep init --endpoints " + r.name + "-nodes:7411 --timeout 5m")
 	r.run("kubectl rollout status statefulset/" + r.name + "; kubectl wait job --all --for condition=Complete --timeout 5m")
 	return startWorkload(r)
 }

@@ -295,5 +295,6 @@ func errInactive(name string) error {
 }
 
 func errRemoved(name string) error {
-	return reject("cluster %s was permanently removed: to reuse it, wipe its nodes and run `lockstep routes add` on another cluster", name)
+	return reject("cluster %s was permanently removed: "+
+		"to reuse it, wipe its nodes, run `lockstep init`, and run `lockstep routes add` on another cluster", name)
 }

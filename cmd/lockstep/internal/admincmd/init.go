@@ -3,6 +3,7 @@ package admincmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -30,6 +31,13 @@ var errInitUnfinished error = &cli.Error{
 	Hint: "the nodes finish on their own once they can all reach each other; run `lockstep status` for details",
 }
 
+// errNodesUnreachable is returned if a node did not respond, and nothing has changed.
+var errNodesUnreachable error = &cli.Error{
+	Text: "the cluster was not created",
+	Code: cli.ExitUnavailable,
+	Hint: "start all nodes; if an endpoint is a load balancer or a node that has never run, list only the new members in --endpoints",
+}
+
 // createdCluster is the output of init.
 type createdCluster struct {
 	Cluster   string             `json:"cluster"`
@@ -43,18 +51,18 @@ func initCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		SuggestFor: []string{"bootstrap", "create"},
 		Short:      "Create a new cluster",
 		Long: `Create a cluster from the nodes in their "members" option. Run this once, as an operator, after
-starting the nodes for the first time. Every member must be reachable and have an empty data
-directory. The command waits 30 seconds for them, unless you set --timeout. If the cluster already
-exists, it fails and changes nothing.
+starting the nodes for the first time. Every member and endpoint must be reachable and have an empty
+data directory. The command waits 30 seconds for them, unless you set --timeout. If the cluster
+already exists, it fails and changes nothing.
 
 Never run this command from a startup script or deployment hook. Nodes whose volumes are not mounted
 look empty, so it would create a second cluster that grants locks already held in the real one.`,
 		Annotations: cmdline.Footer(`Exit Codes:
-  69   a member is unreachable
+  69   a member or endpoint is unreachable
   75   the cluster already exists, or the member lists differ
   77   the certificate is not an operator's`),
 		Example: `  lockstep init
-  lockstep init --timeout 5m`,
+  lockstep init --endpoints 10.0.0.1:7411 --timeout 5m`,
 		Args: cli.ExactArgs(),
 	}
 	format := render.OutputFlag(cmd)
@@ -65,7 +73,7 @@ look empty, so it would create a second cluster that grants locks already held i
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		notice := time.AfterFunc(initNoticeDelay, func() {
-			fmt.Fprintf(out.Stderr, "lockstep: waiting up to %v for all members to start\n", conn.Timeout)
+			fmt.Fprintf(out.Stderr, "lockstep: waiting up to %v for all members and endpoints to respond\n", conn.Timeout)
 		})
 		defer notice.Stop()
 		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -89,7 +97,11 @@ look empty, so it would create a second cluster that grants locks already held i
 
 // createCluster creates the cluster and waits for its first leader.
 func createCluster(ctx context.Context, operator *admin.Client) (createdCluster, error) {
-	if err := operator.InitCluster(ctx); err != nil {
+	err := operator.InitCluster(ctx)
+	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ErrOutcomeUnknown) {
+		return createdCluster{}, fmt.Errorf("%w: %w", errNodesUnreachable, err)
+	}
+	if err != nil {
 		return createdCluster{}, err
 	}
 	members, listErr := operator.ListMembers(ctx)
