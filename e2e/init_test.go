@@ -119,7 +119,7 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 	copies := []*harness.Process{startCopy(0), startCopy(1), startCopy(2)}
 	code, out = c.Run(t, "status", "--wait", "10s", endpoints)
 	require.Equal(t, 69, code, out)
-	require.Contains(t, out, "their disks may be copies")
+	require.Contains(t, out, "its disk may be a copy")
 	for _, p := range copies {
 		p.Kill(t)
 	}

@@ -25,7 +25,7 @@ const (
 // running at the old one. The copy could otherwise join a member that cannot reach the original.
 func (n *Node) checkNotCopy() error {
 	keeper := n.identity.Load()
-	self, former := n.cfg.Node, keeper.MovedFrom()
+	self, former := n.cfg.Node, keeper.FormerAddress()
 	if former == "" {
 		return nil
 	}

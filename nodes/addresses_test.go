@@ -102,10 +102,26 @@ func TestOnlyVoterMovesWithSetAddressOnly(t *testing.T) {
 		c.Leader()
 		c.Crash("n1")
 		startCopies(c, "n1")
-		require.ErrorIs(t, c.AwaitExit("new-n1"), nodes.ErrMoved)
+		require.ErrorAs(t, c.AwaitExit("new-n1"), new(*nodes.AddressError))
 		c.Restart("n1")
 		require.NoError(t, c.Node(c.Leader()).SetAddress(t.Context(), "n1", c.Address("new-n1"), false /* force */))
 		moveNodes(c, "n1")
+		c.Restart("n1")
+		require.ErrorAs(t, c.AwaitExit("n1"), new(*nodes.AddressError), "the disk that was left behind")
+	})
+}
+
+func TestSetAddressDoesNotAdmitCopiesOfRunningNodes(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		names := c.Names()
+		for _, name := range names {
+			require.NoError(t, c.Node(c.Leader()).SetAddress(t.Context(), name, c.Address("new-"+name), true /* force */))
+		}
+		settle(c, time.Second)
+		startCopies(c, names...)
+		for _, name := range names {
+			require.ErrorIs(t, c.AwaitExit("new-"+name), nodes.ErrOutdated)
+		}
 	})
 }
 

@@ -6,6 +6,9 @@ import (
 	"lockstep/nodes/identity"
 )
 
+// AddressError is returned by Run if the only voter advertises an address that its log does not have.
+type AddressError = identity.AddressError
+
 var (
 	// ErrAborted simulates a crash when used as the cancellation cause of Run's context. The node stops
 	// immediately, without transferring leadership.
@@ -15,8 +18,6 @@ var (
 	ErrStopping = errors.New("nodes: not running")
 	// ErrOutdated is returned by Run if the data directory is a stale copy and must be replaced.
 	ErrOutdated = identity.ErrOutdated
-	// ErrMoved is returned by Run if the only voter advertises an address that its log does not have.
-	ErrMoved = identity.ErrMoved
 
 	// The following errors come from membership safety checks. The request had no effect.
 

@@ -43,7 +43,7 @@ func codeOf(err error) exitcode.Code {
 		return exitcode.Disk
 	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, localcluster.ErrBusy):
 		return exitcode.Busy
-	case errors.Is(err, localcluster.ErrPlan), errors.Is(err, nodes.ErrMoved):
+	case errors.Is(err, localcluster.ErrPlan), errors.As(err, new(*nodes.AddressError)):
 		return exitcode.Config
 	default:
 		return exitcode.Failure

@@ -25,6 +25,8 @@ type recordedData struct {
 	// Files is the data directory, with a snapshot, later log entries and the audit log.
 	Files  map[string][]byte
 	Backup []byte
+	// Address is the node's address in the log. It does not start unless it advertises that address.
+	Address string
 	// Token is the fencing token of the lease on /leased.
 	Token client.Token
 	// Password is the ID of the ci principal's password.
@@ -66,6 +68,7 @@ func recordData(t *testing.T) recordedData {
 	c.Nodes[0].Kill(t)
 
 	d := recordedData{Files: map[string][]byte{}, Backup: backup.Bytes(), Token: lease.Token(), Password: password.ID}
+	d.Address = c.Nodes[0].Address
 	require.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type().IsRegular() {
 			d.Files[name], err = os.ReadFile(filepath.Join(dir, name))
@@ -76,7 +79,7 @@ func recordData(t *testing.T) recordedData {
 }
 
 func (d recordedData) start(t *testing.T) {
-	options := oneNode()
+	options := oneNode("--advertise", d.Address)
 	options.Before = func(c *harness.Cluster) {
 		for name, content := range d.Files {
 			file := filepath.Join(c.Layout().Data("n1"), name)

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"fmt"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -13,29 +14,34 @@ import (
 
 // beginMove records a move if the advertised address has changed since the last start. A mismatch with
 // the cluster configuration is not enough, because a restart would then undo `members set-address`.
-// It returns ErrMoved if there is no other voter to confirm the move.
+//
+// A single voter has no peer that could reject a copy, or the disk that was left behind in a move. It
+// gets an *AddressError for any mismatch.
 func (k *Keeper) beginMove() error {
-	stored := k.storedAddress()
+	stored, members := k.storedAddress(), k.own().GetMembers()
+	if stored != k.cfg.Address && voters(members) == 1 && find(members, k.cfg.Node).GetVoter() {
+		return &AddressError{Node: k.cfg.Node, Advertised: k.cfg.Address, Stored: stored}
+	}
 	if k.record.Address != k.cfg.Address {
+		if stored != "" {
+			k.formerAddress = k.record.Address
+		}
 		k.record.Address, k.record.MovedFrom = k.cfg.Address, stored
 	}
 	if stored == k.cfg.Address {
 		k.record.MovedFrom = ""
 	}
+	k.formerAddress = cmp.Or(k.record.MovedFrom, k.formerAddress)
 	k.isMoveUnconfirmed = k.record.MovedFrom != ""
-	members := k.own().GetMembers()
-	if k.isMoveUnconfirmed && voters(members) == 1 && find(members, k.cfg.Node).GetVoter() {
-		return fmt.Errorf("%w: %s advertises %s, but the log has %s, so this data directory may be a copy; %s",
-			ErrMoved, k.cfg.Node, k.cfg.Address, stored, movedAdvice)
-	}
 	return nil
 }
 
-const movedAdvice = "go back to the old addresses and use `lockstep members set-address`, " +
-	"or stop the old cluster for good and run `lockstepd recover` on one node (docs/operate/nodes.md)"
+// FormerAddress returns the address at which this disk's original would be running if the disk were a
+// copy. It is empty unless the node has started at a new address, with or without `members set-address`.
+func (k *Keeper) FormerAddress() string { return k.formerAddress }
 
-// ConfirmMove reports whether the node may connect to its peers. It is always true unless the node has
-// moved. probed holds the responses from the other voters' stored addresses.
+// ConfirmMove lets a moved node join if enough voters have responded to probes at their stored
+// addresses. It reports whether the node may now connect to its peers.
 func (k *Keeper) ConfirmMove(probed map[string]*lockstepv1.Introduction) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -67,8 +73,11 @@ func (k *Keeper) confirmMove(intros map[string]*lockstepv1.Introduction) bool {
 
 // unconfirmedMove explains what a moved node is waiting for.
 func (k *Keeper) unconfirmedMove() *lockstepv1.Problem {
-	return notYet("%s has moved from %s to %s, and is waiting for the other voters to respond at their old addresses; "+
-		"if most voters have moved, their disks may be copies: %s", k.cfg.Node, k.record.MovedFrom, k.cfg.Address, movedAdvice)
+	return notYet("%[1]s has moved from %[2]s to %[3]s, so its disk may be a copy; "+
+		"it is waiting for %[4]d of the other voters to respond at their stored addresses: start them, or set advertise to %[2]s; "+
+		"if this is a copy for testing, stop it; if the old addresses are gone for good, "+
+		"run `lockstepd recover` on one node only, and add the others with empty data directories (docs/operate/nodes.md)",
+		k.cfg.Node, k.record.MovedFrom, k.cfg.Address, (voters(k.own().GetMembers())+1)/2)
 }
 
 // finishMove clears the move once the cluster has committed another address. k.mu must be held.
@@ -137,7 +146,7 @@ func (k *Keeper) MarkCopy() error {
 		"use the original, and delete the copy once the original is serving; "+
 		"if the original is gone, keep the copy and see docs/troubleshoot/disaster-recovery.md; "+
 		"to move a node, stop it before you copy its data; to test with real data, use `lockstepd backup restore FILE --rehearse DIR`",
-		k.cfg.Node, k.record.MovedFrom)
+		k.cfg.Node, k.formerAddress)
 	save(k.deps.Raft, recordKey, k.record)
 	return outdatedError(k.record.Outdated)
 }

@@ -2,6 +2,7 @@ package identity
 
 import (
 	"errors"
+	"fmt"
 
 	"lockstep/nodes/group/raftwire"
 )
@@ -9,8 +10,14 @@ import (
 // ErrOutdated is returned by Open, or passed to Halt, when the disk is found to be a stale copy.
 var ErrOutdated = errors.New("identity: this data directory can no longer be used")
 
-// ErrMoved is returned by Open if the only voter advertises an address that its log does not have.
-var ErrMoved = errors.New("identity: the cluster's only voter has changed its address")
+// AddressError is returned by Open if the only voter advertises an address that its log does not have.
+type AddressError struct{ Node, Advertised, Stored string }
+
+func (e *AddressError) Error() string {
+	return fmt.Sprintf("%[1]s advertises %[2]s, but the cluster's only voter is stored as %[3]s, so this data directory may be a copy: "+
+		"if %[1]s has run from another directory, use that one; otherwise set advertise to %[3]s, which `lockstep members set-address` "+
+		"can then change; for a snapshot of a cluster that has stopped for good, run `lockstepd recover`", e.Node, e.Advertised, e.Stored)
+}
 
 // errNoIdentity is returned by Open for a disk with a log but no identity. Every disk gets its identity before its first entry.
 var errNoIdentity = errors.New("identity: the disk has a log, but its identity is missing: " + raftwire.ReplaceDiskAdvice("NODE"))

@@ -81,6 +81,8 @@ type Keeper struct {
 	deps Deps
 	// process is a random number that identifies this process.
 	process uint64
+	// formerAddress does not change after Open. See FormerAddress.
+	formerAddress string
 	// saving serializes writes of the memories map to disk. It must be acquired while holding mu.
 	saving sync.Mutex
 	// addressRequests is signaled when a peer requests an address change.
@@ -117,7 +119,8 @@ type Keeper struct {
 }
 
 // Open reads the disk's identity, or creates one. Raft must be running, but must not be connected
-// to other nodes yet. It fails with ErrOutdated or ErrMoved, or if the stored identity is damaged or missing.
+// to other nodes yet. It fails with ErrOutdated or an *AddressError,
+// or if the stored identity is damaged or missing.
 func Open(cfg Config, deps Deps) (*Keeper, error) {
 	k := &Keeper{
 		cfg: cfg, deps: deps, process: deps.Rand.Uint64() | 1, // avoid 0, which means "no process"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,8 @@ type node struct {
 	// id is the node ID, and members is the initial cluster membership.
 	id      string
 	members []string
+	// advertise overrides the advertised address once the operator has corrected it. It is guarded by world.mu.
+	advertise string
 	// site is fault.Intruder.Site.
 	site map[string]string
 	// needsInit is set while the operator is asking this node to create a cluster. It is guarded by world.mu.
@@ -144,13 +147,31 @@ func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Networ
 	go n.initCluster(running, g, process)
 	err = process.Run(running)
 	g.Pass()
+	mismatch, isMismatch := errors.AsType[*nodes.AddressError](err)
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, nodes.ErrAborted):
+	case isMismatch && !n.intruder && strings.Contains(mismatch.Stored+mismatch.Advertised, aliasMark):
+		n.correctAdvertise(g, mismatch.Stored, cause == nil /* restart */)
 	case err != nil && cause == nil:
 		halt("the node ended: " + err.Error())
 	default:
 		n.checkStop(g, err)
 		n.exit(g, history.ProcessStopped, "")
+	}
+}
+
+// correctAdvertise acts as an operator who finishes a SetAddress by updating the only voter's configuration.
+func (n *node) correctAdvertise(g *sandbox.Sandbox, address string, restart bool) {
+	n.world.mu.Lock()
+	defer n.world.mu.Unlock()
+	if n.gate != g {
+		return
+	}
+	n.advertise = address
+	n.world.recordProcess(n.name, history.ProcessCrashed, "its advertised address is corrected")
+	n.end(disk.CrashKeeps)
+	if restart {
+		n.start()
 	}
 }
 
@@ -189,6 +210,11 @@ func (n *node) build(
 	if len(cfg.Members) == 0 {
 		cfg.Address = w.address(n.id) // a clone advertises the original node's address
 	}
+	w.mu.Lock()
+	if n.advertise != "" {
+		cfg.Address, cfg.Members[n.id] = n.advertise, n.advertise
+	}
+	w.mu.Unlock()
 	seen := &applied{node: n, gate: g}
 	return nodes.New(cfg, nodes.Deps{
 		Network: g.Network(net, w.delays.here),

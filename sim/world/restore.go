@@ -47,7 +47,7 @@ func (w *World) Restore(r fault.Restoration) error {
 		w.configuration[name] = name == r.Node || r.Empty // the others are promoted once they catch up
 	}
 	for _, n := range w.nodes {
-		n.own, n.members = nil, nil
+		n.own, n.members, n.advertise = nil, nil, ""
 		n.needsInit = r.Empty && n.name == r.Node
 		if slices.Contains(r.Members, n.name) {
 			n.members = r.Members
