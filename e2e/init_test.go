@@ -123,6 +123,9 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 	for _, p := range copies {
 		p.Kill(t)
 	}
+	code, out = harness.RunLockstepd(t, recoverFirst[:len(recoverFirst)-2]...) // without the new member list
+	require.NotZero(t, code, out)
+	require.Contains(t, out, "cannot find the other voters")
 	harness.MustLockstepd(t, recoverFirst...)
 	startCopy(0)
 	for i := 1; i < len(c.Nodes); i++ {
@@ -132,4 +135,27 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 	}
 	assert.Greater(t, nextToken(t, c, "/db", endpoints), lastToken)
 	assert.Equal(t, "precious", c.Must(t, "get", "/config", endpoints))
+
+	for _, n := range c.Nodes {
+		n.Start(t)
+	}
+	harness.Eventually(t, "a report of the old cluster", func() bool {
+		code, _ := c.Run(t, "status", endpoints)
+		return code == 70
+	})
+}
+
+func TestRestoreRejectsAddressesOfOtherMachines(t *testing.T) {
+	t.Parallel()
+	c, backup := harness.StartCluster(t, harness.Options{Nodes: 1}), filepath.Join(t.TempDir(), "x.backup")
+	c.Must(t, "backup", "save", backup)
+	c.Nodes[0].Kill(t)
+	c.Wipe(t, c.Nodes[0])
+	config := c.Layout().Config("n1")
+	text, err := os.ReadFile(config)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(config, []byte(strings.ReplaceAll(string(text), c.Nodes[0].Address, harness.FreeAddress(t))), 0o600))
+	code, out := harness.RunLockstepd(t, "backup", "restore", backup, "--config", config, "--members", "backup", "--old-cluster-stopped")
+	assert.Equal(t, 64, code, out)
+	assert.Contains(t, out, "--members config")
 }

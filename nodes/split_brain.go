@@ -32,6 +32,21 @@ func (n *Node) compareReplicas(ctx context.Context, raft *raftwire.Raft) {
 				n.compareWith(m.Node)
 			}
 		}
+		n.probeOldCluster(ctx)
+	}
+}
+
+// probeOldCluster reports a split brain if the cluster that this one was recovered from has a leader.
+func (n *Node) probeOldCluster(ctx context.Context) {
+	keeper := n.identity.Load()
+	addresses := keeper.OldClusterAddresses(n.deps.Clocks.Wall())
+	if len(addresses) == 0 {
+		return
+	}
+	for node, intro := range n.peers.IntroductionsAt(ctx, addresses) {
+		if intro.GetClusterId() != keeper.ClusterID() && !intro.GetUnsettled() {
+			n.splitBrain.Rival(node, intro)
+		}
 	}
 }
 

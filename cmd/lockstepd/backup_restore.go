@@ -121,7 +121,7 @@ func backupRestoreCommand(stdout, stderr io.Writer) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE | DIRECTORY | -",
 		Short: "Restore a cluster from a backup",
-		Long: `Restore a backup into the empty data directory of one stopped node. Start that node first, then
+		Long: `Restore a backup into the empty data directory of one stopped node. Then start that node, and
 start the other members with empty data directories. Pass a directory to restore the configured
 cluster's newest backup.
 
@@ -197,8 +197,9 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file s
 	if !federated && !f.stopped {
 		return usagef("backup restore: %s; %s", stoppedAdvice, rehearseHint)
 	}
-	if members[s.Node] != "" {
-		members[s.Node] = s.AdvertiseAddress() // the node would not start at any other address
+	if listed := members[s.Node]; listed != "" && listed != s.AdvertiseAddress() {
+		return usagef("backup restore: the member list has %s at %s, but it advertises %s: "+
+			"set the members option to the current addresses of all nodes, and use --members %s", s.Node, listed, s.AdvertiseAddress(), fromConfig)
 	}
 	result := restored{Node: s.Node, Directory: s.Data, Backup: h, Ranges: savedRanges(table)}
 	state.Later = auditlog.LastEpoch(s.AuditDirectory())

@@ -95,24 +95,16 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o rec
 	}
 	others := slices.DeleteFunc(slices.Clone(have.End.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
 	address := addressOf(s, have.End.Servers)
-	stored, configured := make(map[string]string), make(map[string]string)
-	for _, m := range others {
-		stored[m.Node] = m.Address
-		configured[m.Node] = cmp.Or(s.Members[m.Node], m.Address)
-	}
-	own := livenodes.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()}
-	rivals := stored
-	for _, m := range have.End.Servers {
-		if m.Node == s.Node && m.Address != address {
-			own.HasMoved, rivals = true, configured
-			stored[s.Node] = m.Address // the original may be running there
-		}
-	}
-	run, err := livenodes.Find(ctx, "lockstepd recover", s.Cluster,
-		func() (*certs.Credentials, error) { return credentials(s) }, stored, configured)
+	voters, err := locateVoters(s, have.End.Servers)
 	if err != nil {
 		return err
 	}
+	run, err := livenodes.Find(ctx, "lockstepd recover", s.Cluster,
+		func() (*certs.Credentials, error) { return credentials(s) }, voters.current, voters.configured, voters.former)
+	if err != nil {
+		return err
+	}
+	own := livenodes.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch(), HasMoved: voters.former != nil}
 	counts := have.Engine.Counts()
 	fmt.Fprintf(out, `Node %s of cluster %s, data directory %s:
   log       ends at entry %d of term %d, last used %s
@@ -145,7 +137,7 @@ stop the lock holders or wait for the longest TTL. Then run, on this node only:
 	}
 	begun, old, err := offline.Renew(s.Data, recovery.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: address}, Federation: s.Federation,
-		Others: rivals, Now: time.Now(), KeepLeases: *o.keepLeases, Rand: system.Rand(),
+		Others: voters.current, FormerAddresses: voters.former, Now: time.Now(), KeepLeases: *o.keepLeases, Rand: system.Rand(),
 	}, quiet)
 	if errors.Is(err, recovery.ErrClock) {
 		return coded(exitcode.Config, "recover: %w", err)
@@ -171,6 +163,42 @@ What to do next:
 			rangesText(savedRanges(have.Engine.Routes())), activationText(s.Cluster, address))
 	}
 	return err
+}
+
+// voterAddresses maps the other voters to the addresses at which they may be running.
+type voterAddresses struct {
+	// current is where they are expected to be, and configured is what the members option says.
+	current, configured map[string]string
+	// former holds the addresses in the log, including this node's. It is nil unless this node has moved.
+	former map[string]string
+}
+
+// locateVoters returns the addresses of the other voters. If this node has moved, they may have too, so
+// the configuration must list them. A second recovery would otherwise go unnoticed.
+func locateVoters(s *nodeconfig.Settings, members []raftwire.Server) (voterAddresses, error) {
+	stored, configured := make(map[string]string), make(map[string]string)
+	address, movedFrom := addressOf(s, members), ""
+	for _, m := range members {
+		switch {
+		case m.Node == s.Node && m.Address != address:
+			movedFrom = m.Address
+		case m.Node != s.Node && m.Voter:
+			stored[m.Node] = m.Address
+			if s.Members[m.Node] != "" {
+				configured[m.Node] = s.Members[m.Node]
+			}
+		}
+	}
+	if movedFrom == "" {
+		return voterAddresses{current: stored, configured: configured}, nil
+	}
+	if len(stored) > 0 && (len(configured) < len(stored) || s.Members[s.Node] != address) {
+		return voterAddresses{}, coded(exitcode.Config, "recover: %s has moved from %s to %s, and cannot find the other voters (%s): "+
+			"set the members option to the current addresses of all voters, using the old address for any that is lost",
+			s.Node, movedFrom, address, formatMembers(stored))
+	}
+	stored[s.Node] = movedFrom
+	return voterAddresses{current: configured, configured: configured, former: stored}, nil
 }
 
 // checkRecoveryNeeded returns an error if recovery is unnecessary or another node may have newer data.

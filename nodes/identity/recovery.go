@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
@@ -24,6 +25,8 @@ type Recovery struct {
 	Epoch uint64 `json:"epoch"`
 	// Others maps the other members of the old cluster to their addresses.
 	Others map[string]string `json:"others"`
+	// FormerAddresses maps the old cluster's voters to their addresses, if it was recovered elsewhere.
+	FormerAddresses map[string]string `json:"former_addresses,omitempty"`
 	// Served is set once the cluster has started serving clients.
 	Served bool `json:"served,omitempty"`
 	// Rebuilt is set once the cluster has had multiple voters. From then on, it does not halt when it
@@ -34,6 +37,7 @@ type Recovery struct {
 // RecoverAlone returns a new disk identity for a single-node recovery.
 func RecoverAlone(cluster string, alone Recovery, r *rand.Rand) (Renewed, error) {
 	disk := randomID(r)
+	alone.Served = len(alone.Others) == 0 // there is no competing recovery to wait for
 	return record{Disk: disk, Cluster: clusterID(cluster, alone.Epoch, []member{{Disk: disk}}), Alone: &alone}.renewed()
 }
 
@@ -46,6 +50,20 @@ func (k *Keeper) Rivals() map[string]string {
 		return nil
 	}
 	return k.record.Alone.Others
+}
+
+// oldClusterWatch is how long after a recovery at new addresses the node checks the old ones.
+const oldClusterWatch = 7 * 24 * time.Hour
+
+// OldClusterAddresses returns the addresses at which the cluster ran before a recent recovery moved it,
+// or nil. If the old nodes come back, they do not know this node's address and cannot report the conflict.
+func (k *Keeper) OldClusterAddresses(now time.Time) map[string]string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if r := k.record.Alone; r != nil && now.Sub(time.Unix(int64(r.Epoch), 0)) < oldClusterWatch {
+		return r.FormerAddresses
+	}
+	return nil
 }
 
 // alone returns the recovery state to advertise in introductions. k.mu must be held.

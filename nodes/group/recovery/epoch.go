@@ -49,6 +49,8 @@ type Config struct {
 	// Others maps the old cluster's other members to their addresses when recovering a single node. The
 	// node contacts them to detect whether another member was also recovered.
 	Others map[string]string
+	// FormerAddresses is identity.Recovery.FormerAddresses.
+	FormerAddresses map[string]string
 	// Now is the current time.
 	Now time.Time
 	// AboveToken is a token known to have been issued after the state was saved, or 0. The new epoch's
@@ -102,8 +104,9 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 		return Begun{}, err
 	}
 	var id identity.Renewed
-	if len(cfg.Others) > 0 {
-		id, err = identity.RecoverAlone(cfg.Cluster, identity.Recovery{From: from, Epoch: number, Others: cfg.Others}, cfg.Rand)
+	if len(cfg.Others) > 0 || len(cfg.FormerAddresses) > 0 {
+		alone := identity.Recovery{From: from, Epoch: number, Others: cfg.Others, FormerAddresses: cfg.FormerAddresses}
+		id, err = identity.RecoverAlone(cfg.Cluster, alone, cfg.Rand)
 	} else {
 		id, err = identity.Renew(cfg.Cluster, number, len(cfg.Members), cfg.Rand)
 	}
