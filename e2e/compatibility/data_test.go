@@ -25,8 +25,6 @@ type recordedData struct {
 	// Files is the data directory, with a snapshot, later log entries and the audit log.
 	Files  map[string][]byte
 	Backup []byte
-	// Address is the node's address in the log. It does not start unless it advertises that address.
-	Address string
 	// Token is the fencing token of the lease on /leased.
 	Token client.Token
 	// Password is the ID of the ci principal's password.
@@ -40,13 +38,18 @@ func TestDataOfEveryRelease(t *testing.T) {
 	})
 }
 
+// recordedAddress is the recorded node's advertised address, which a single voter cannot change. No test
+// listens there, and clients use the node's endpoint instead.
+const recordedAddress = "127.0.0.1:1"
+
 // oneNode configures a single node with small files and 100 years of audit log retention.
 func oneNode(flags ...string) harness.Options {
 	return harness.Options{Nodes: 1, Serve: append(flags, "--disk-segment-size=64KiB", "--audit-keep=876000h")}
 }
 
 func recordData(t *testing.T) recordedData {
-	c := harness.StartCluster(t, oneNode("--raft-snapshot-threshold=64", "--raft-snapshot-interval=1s"))
+	c := harness.StartCluster(t, oneNode("--advertise", recordedAddress, "--members", "n1="+recordedAddress,
+		"--raft-snapshot-threshold=64", "--raft-snapshot-interval=1s"))
 	cl := c.Client(t)
 	c.Must(t, "acl", "allow", "operator", "/", "admin")
 	c.Must(t, "acl", "allow", "ci", "/builds", "admin")
@@ -68,7 +71,6 @@ func recordData(t *testing.T) recordedData {
 	c.Nodes[0].Kill(t)
 
 	d := recordedData{Files: map[string][]byte{}, Backup: backup.Bytes(), Token: lease.Token(), Password: password.ID}
-	d.Address = c.Nodes[0].Address
 	require.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type().IsRegular() {
 			d.Files[name], err = os.ReadFile(filepath.Join(dir, name))
@@ -79,7 +81,7 @@ func recordData(t *testing.T) recordedData {
 }
 
 func (d recordedData) start(t *testing.T) {
-	options := oneNode("--advertise", d.Address)
+	options := oneNode("--advertise", recordedAddress)
 	options.Before = func(c *harness.Cluster) {
 		for name, content := range d.Files {
 			file := filepath.Join(c.Layout().Data("n1"), name)

@@ -39,7 +39,7 @@ type Plan struct {
 	Host string `json:"host,omitempty"`
 }
 
-const planVersion = 1
+const planVersion = 2
 
 // Layout locates the files in a cluster's data directory.
 type Layout struct {
