@@ -44,8 +44,10 @@ func TestUnnecessaryRecovery(t *testing.T) {
 			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has already been recovered and is in epoch 1700000000",
 		},
 		"the original is running": {map[string]livenodes.Node{"n1": {}}, "is a copy"},
-		"a majority has moved":    {map[string]livenodes.Node{"n2": {}, "n3": {HasMoved: true}, "n4": {HasMoved: true}, "n5": {HasMoved: true}}, ""},
-		"a minority has moved":    {map[string]livenodes.Node{"n2": {}, "n3": {}, "n4": {HasMoved: true}}, "avoid data loss"},
+		"a majority has moved": {
+			map[string]livenodes.Node{"n2": {}, "n3": {HasMoved: true}, "n4": {HasMoved: true}, "n5": {HasMoved: true}}, "",
+		},
+		"a minority has moved": {map[string]livenodes.Node{"n2": {}, "n3": {}, "n4": {HasMoved: true}}, "avoid data loss"},
 		"a majority runs": {
 			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1}, "n3": {Term: 3, Index: 9, Epoch: 1}}, "avoid data loss",
 		},
