@@ -54,7 +54,7 @@ func (n *Node) awaitMoveConfirmation(ctx context.Context, raft *raftwire.Raft) b
 			others[m.Node] = m.Address
 		}
 	}
-	for !keeper.ConfirmMove(n.peers.IntroductionsAt(ctx, others)) {
+	for !keeper.ConfirmMove(n.peers.IntroductionsWithin(ctx, others, requiredProbeTimeout)) {
 		select {
 		case <-ctx.Done():
 			return false

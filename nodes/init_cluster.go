@@ -3,9 +3,14 @@ package nodes
 import (
 	"context"
 	"maps"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
+
+// requiredProbeTimeout limits the probes that must succeed before a node can proceed. Each opens a new
+// connection, which takes several round trips between regions.
+const requiredProbeTimeout = 4 * time.Second
 
 // InitCluster creates a cluster from Config.Members, which must all be reachable and empty. It returns
 // nil once the decision is durable, and the members then finish on their own. Otherwise nothing has
@@ -16,7 +21,7 @@ func (n *Node) InitCluster(ctx context.Context) *lockstepv1.Problem {
 	}
 	others := maps.Clone(n.cfg.Members)
 	delete(others, n.cfg.Node)
-	problem := n.identity.Load().InitCluster(n.peers.IntroductionsAt(ctx, others))
+	problem := n.identity.Load().InitCluster(n.peers.IntroductionsWithin(ctx, others, requiredProbeTimeout))
 	if problem.GetCode() == lockstepv1.Code_CODE_NO_MEMBER { // clients would retry this code
 		problem.Code = lockstepv1.Code_CODE_MEMBERSHIP
 	}

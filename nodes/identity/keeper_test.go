@@ -95,7 +95,7 @@ func start(t *testing.T, node string, d *disk) *process {
 func begin(node string, d *disk) (*process, error) {
 	p := &process{node: node, disk: d, clock: clockwork.NewFakeClock()}
 	keeper, err := Open(Config{
-		Node: node, Cluster: "orders", Epoch: 1, Members: map[string]string{"n1": "n1:1", "n2": "n2:1", "n3": "n3:1"},
+		Node: node, Address: node + ":1", Cluster: "orders", Epoch: 1, Members: map[string]string{"n1": "n1:1", "n2": "n2:1", "n3": "n3:1"},
 	}, Deps{
 		Raft: d, Epoch: func() uint64 { return 1 }, Rand: random, Clock: p.clock, Logger: slog.New(slog.DiscardHandler),
 		Changed: func() {}, CreatingCluster: func() {}, Halt: func(reason error) { p.halted = reason.Error() },

@@ -245,7 +245,14 @@ func (m *Manager) RunsAt(ctx context.Context, node, address string) bool {
 
 // IntroductionsAt probes the given nodes in parallel and returns the introductions of those that respond.
 func (m *Manager) IntroductionsAt(ctx context.Context, addresses map[string]string) map[string]*lockstepv1.Introduction {
-	ctx, cancel := m.within(ctx, dialTimeout/2)
+	return m.IntroductionsWithin(ctx, addresses, dialTimeout/2)
+}
+
+// IntroductionsWithin is like IntroductionsAt, with the given timeout.
+func (m *Manager) IntroductionsWithin(
+	ctx context.Context, addresses map[string]string, timeout time.Duration,
+) map[string]*lockstepv1.Introduction {
+	ctx, cancel := m.within(ctx, timeout)
 	defer cancel()
 	type response struct {
 		node  string

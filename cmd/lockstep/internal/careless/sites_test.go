@@ -68,11 +68,15 @@ func (s *site) powerOff() {
 }
 
 func (s *site) powerOn() {
+	s.startNodes()
+	s.awaitLeader()
+}
+
+func (s *site) startNodes() {
 	s.off = false
 	for _, node := range s.nodes {
 		s.Restart(node)
 	}
-	s.awaitLeader()
 }
 
 func (s *site) setFederationOption() {
@@ -125,7 +129,11 @@ func (w *world) install(s *site, origin string, saved *recovery.State) {
 		})
 		require.NoError(w.t, err)
 	}
-	s.powerOn()
+	s.startNodes()
+	if saved == nil {
+		s.StartInit(s.nodes[0])
+	}
+	s.awaitLeader()
 }
 
 func storesOf(disk *memstore.Store) raftwire.Stores {
