@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/health"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 )
@@ -105,6 +106,7 @@ func TestOnlyVoterMovesWithSetAddressOnly(t *testing.T) {
 		require.ErrorAs(t, c.AwaitExit("new-n1"), new(*nodes.AddressError))
 		c.Restart("n1")
 		require.NoError(t, c.Node(c.Leader()).SetAddress(t.Context(), "n1", c.Address("new-n1"), false /* force */))
+		assert.True(t, c.Node("n1").Problems().Has(health.AddressUnreachable))
 		moveNodes(c, "n1")
 		c.Restart("n1")
 		require.ErrorAs(t, c.AwaitExit("n1"), new(*nodes.AddressError), "the disk that was left behind")

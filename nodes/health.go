@@ -61,6 +61,11 @@ func (n *Node) membershipWarnings() (all health.Problems) {
 		all.Add(health.FewVoters, "", "the cluster has only "+prose.Count(voters, "voter")+" and cannot tolerate a node failure",
 			"run at least three voters: see `lockstep members add --help`")
 	}
+	if only := n.raft.Load().Voters(); len(only) == 1 && only[0].Node == n.cfg.Node && only[0].Address != n.cfg.Address {
+		all.Add(health.AddressUnreachable, n.cfg.Node,
+			fmt.Sprintf("%s advertises %s but is stored as %s, and cannot restart until they match", n.cfg.Node, n.cfg.Address, only[0].Address),
+			"update its advertise option, or run `lockstep members set-address`")
+	}
 	table := n.server.Routes()
 	hasOtherClusters := table != nil && table.Confirmed && !table.Removed() && len(table.Clusters.Names()) > 1
 	if hasOtherClusters && !slices.Equal(table.Self().Addresses, routes.PublishedAddresses(addresses)) {

@@ -8,7 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
+	"lockstep/nodes/peers"
 )
 
 func TestEmptyNodesWaitForInit(t *testing.T) {
@@ -33,4 +35,21 @@ func TestEmptyNodesWaitForInit(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWipedFirstNodeRejectsImmediateInit(t *testing.T) {
+	cfg := nodestest.Config{Nodes: 1, Tune: func(cfg *nodes.Config) { cfg.MinUptimeForInit = peers.MaxRedialInterval }}
+	inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		c.Prepare(nodestest.Extra{Host: "n2"})
+		c.Restart("n2")
+		require.NoError(t, c.Node(c.Leader()).Add(t.Context(), "n2", c.Address("n2")))
+		settle(c, 10*time.Second)
+		c.Crash("n1")
+		c.Exchange("n1", nil)
+		settle(c, time.Minute)
+		c.Restart("n1")
+		c.StartInit("n1")
+		settle(c, 10*time.Second)
+		assert.Empty(t, c.Node("n1").ClusterID())
+	})
 }

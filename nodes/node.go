@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync/atomic"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -89,6 +90,8 @@ type Node struct {
 	// changing serializes membership changes. It is a channel because simulated time cannot advance
 	// while a goroutine is blocked on a mutex.
 	changing chan struct{}
+	// startedAt is written once, before running is set.
+	startedAt time.Time
 	// running is set while the node is serving streams.
 	running atomic.Bool
 	// listenerClosed is set once the node no longer accepts connections.

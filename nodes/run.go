@@ -65,6 +65,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(func() { n.followMembers(serving, raft) })
 	loops.Go(func() { n.keepMembers(serving, raft) })
 	loops.Go(func() { n.compareReplicas(serving, raft) })
+	n.startedAt = n.deps.Clocks.Mono.Now()
 	n.running.Store(true)
 	n.deps.Logger.Info("node started", "address", listener.Addr(), "term", raft.Term())
 	select {

@@ -35,6 +35,7 @@ import (
 	"lockstep/nodes/disk"
 	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/peers"
 	"lockstep/transport/authn"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/proxyproto"
@@ -217,6 +218,9 @@ func nodeConfig(s *nodeconfig.Settings) nodes.Config {
 	cfg.AlertsIgnore = s.Alerts.Ignore
 	cfg.Version = version.Agent("lockstepd")
 	cfg.IsDevelopment = os.Getenv(dev.EnvNode) != ""
+	if !cfg.IsDevelopment {
+		cfg.MinUptimeForInit = peers.MaxRedialInterval
+	}
 	cfg.Shares = sharesFor(heapLimit())
 	cfg.Listen = s.Listen
 	cfg.Address = s.AdvertiseAddress()

@@ -27,6 +27,8 @@ const (
 	// outsiderStreams and outsiderTime are the maximum number of streams and the maximum lifetime of a
 	// connection from a revoked or non-member node.
 	outsiderStreams, outsiderTime = 8, 2 * helloTimeout
+	// MaxRedialInterval is the longest time between two attempts to connect to a member.
+	MaxRedialInterval = dialTimeout + maxBackoff
 	// dialTimeout is the timeout for one connection attempt.
 	dialTimeout = 2 * time.Second
 	// minBackoff and maxBackoff bound the pause between attempts. The pause doubles with each

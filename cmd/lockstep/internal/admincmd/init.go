@@ -62,7 +62,7 @@ look empty, so it would create a second cluster that grants locks already held i
   75   the cluster already exists, or the member lists differ
   77   the certificate is not an operator's`),
 		Example: `  lockstep init
-  lockstep init --endpoints 10.0.0.1:7411 --timeout 5m`,
+  lockstep init --timeout 5m`,
 		Args: cli.ExactArgs(),
 	}
 	format := render.OutputFlag(cmd)
