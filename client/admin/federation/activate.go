@@ -255,6 +255,11 @@ func (o *Operator) announce(ctx context.Context, all []*cluster) error {
 			update.AboveToken = max(update.AboveToken, c.table.Counter)
 		}
 	}
+	for _, c := range inactive {
+		if err := c.checkCounterKnown(active); err != nil {
+			return err
+		}
+	}
 	update.Clusters = o.known
 	// Update active clusters first, so that if two calls race, the loser fails before changing anything.
 	for _, c := range slices.Concat(active, inactive) {
@@ -272,6 +277,16 @@ func (o *Operator) announce(ctx context.Context, all []*cluster) error {
 		}
 	}
 	return nil
+}
+
+// checkCounterKnown returns an error if c has never served, but its token counter has been raised above
+// those of all active clusters. Copying it could use up the federation's tokens.
+func (c *cluster) checkCounterKnown(active []*cluster) error {
+	if len(active) == 0 || c.recency() > 0 || c.table.Counter <= max(c.table.Self().Epoch, merge(active).Counter) {
+		return nil
+	}
+	return reject("cluster %s has no routes, but its token counter was raised to %d, possibly with a revoked operator key: recreate it",
+		c.name, c.table.Counter)
 }
 
 // reassignOrphans assigns ranges with no surviving owner to heir. This only happens if every cluster

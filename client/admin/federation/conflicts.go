@@ -1,6 +1,7 @@
 package federation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,7 +99,26 @@ func (o *Operator) checkConflicts(ctx context.Context, s *Status, v *survey) (er
 	for _, conflict := range o.conflicts(ctx, s, v) {
 		err = errors.Join(err, reject(`SPLIT BRAIN: %s: see docs/troubleshoot/disaster-recovery.md`, conflict))
 	}
-	return err
+	return cmp.Or(err, s.checkActivationsAnnounced())
+}
+
+// checkActivationsAnnounced rejects an active cluster whose epoch is newer than the other active clusters
+// know. Activate announces the epoch first, but a revoked operator can only write to a wiped or restored cluster.
+func (s *Status) checkActivationsAnnounced() error {
+	for _, m := range s.Clusters {
+		var announced uint64
+		for _, other := range s.Clusters {
+			if other.Name != m.Name && other.isActive() {
+				entry, _ := other.Table.Clusters.Find(m.Name)
+				announced = max(announced, entry.Epoch)
+			}
+		}
+		if m.isActive() && announced != 0 && m.Table.Self().Epoch > announced {
+			return reject("cluster %s was activated without the other clusters, possibly with a revoked operator key: "+
+				"stop it, recreate it empty or from an earlier backup, and activate it again", m.Name)
+		}
+	}
+	return nil
 }
 
 // otherIncarnations finds serving clusters whose cluster IDs do not appear in s, and returns one probe

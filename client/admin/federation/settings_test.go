@@ -254,3 +254,34 @@ func TestRevocationsOfANewClusterAreRejected(t *testing.T) {
 		require.Empty(t, b.revocations("a"))
 	})
 }
+
+func TestSelfActivatedMemberIsRejected(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		b.Clusters["b"].Restore(nil)
+		b.revokeApp("b")
+		ctx, wiped := t.Context(), admin.New(b.at("b"))
+		own, _, err := wiped.Routes(ctx)
+		require.NoError(t, err)
+		forged, _, err := admin.New(b.at("a")).Routes(ctx)
+		require.NoError(t, err)
+		forged.Cluster, forged.Confirmed, forged.Clusters = "b", false, forged.Clusters.Merge(own.Self())
+		require.NoError(t, wiped.SetClusters(ctx, admin.ClusterUpdate{Federation: forged.Federation, Clusters: forged.Clusters}))
+		require.NoError(t, wiped.ActivateCluster(ctx, forged, admin.Assertions{OldClusterStopped: true}))
+
+		require.ErrorContains(t, b.sync("a"), "b was activated without the other clusters")
+		require.ErrorContains(t, b.activate("a", "b"), "b was activated without the other clusters")
+		require.Empty(t, b.revocations("a"))
+	})
+}
+
+func TestRaisedCounterOfANewClusterIsRejected(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		ctx, addresses := t.Context(), b.StartCluster(t, "d").Addresses()
+		d := admin.New(b.at("d"))
+		own, _, err := d.Routes(ctx)
+		require.NoError(t, err)
+		require.NoError(t, d.SetClusters(ctx, admin.ClusterUpdate{Federation: own.Federation, Clusters: own.Clusters, AboveToken: 1 << 52}))
+		_, err = b.Operator.Add(ctx, addresses, federation.SyncOptions{})
+		require.ErrorContains(t, err, "token counter was raised")
+	})
+}
