@@ -46,7 +46,7 @@ func TestRenewedClusterNeedsAMajority(t *testing.T) {
 	for key, value := range id.Values {
 		d.kept[key] = value
 	}
-	d.append(1, raftwire.Server{Node: "n1", Disk: id.Disk, Voter: true},
+	d.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Disk: id.Disk, Voter: true},
 		raftwire.Server{Node: "n2", Joining: true}, raftwire.Server{Node: "n3", Joining: true})
 	n1 := start(t, "n1", d)
 	assert.False(t, n1.Complete())
@@ -68,7 +68,7 @@ func alone(t *testing.T) *process {
 	for key, value := range id.Values {
 		d.kept[key] = value
 	}
-	d.append(1, raftwire.Server{Node: "n1", Disk: id.Disk, Voter: true})
+	d.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Disk: id.Disk, Voter: true})
 	n1 := start(t, "n1", d)
 	n1.clock.Advance(quorumWait)
 	require.True(t, n1.Complete())

@@ -3,6 +3,7 @@ package careless
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing/synctest"
 	"time"
@@ -28,6 +29,8 @@ type site struct {
 	prefix string
 	// nodes are the machines that the incarnation uses.
 	nodes []string
+	// soleVoter is the only voter at the last shutdown, if any. It must advertise its stored address.
+	soleVoter raftwire.Server
 	// standalone is set if the nodes run without the federation option.
 	standalone bool
 	// A partitioned site is unreachable for the operator, but not for applications.
@@ -58,9 +61,22 @@ func (s *site) awaitLeader() {
 	}
 }
 
+func (s *site) findSoleVoter() raftwire.Server {
+	for _, name := range s.nodes {
+		voters := slices.DeleteFunc(s.Node(name).Members(), func(m raftwire.Server) bool { return !m.Voter })
+		if len(voters) == 1 && voters[0].Node == name {
+			return voters[0]
+		}
+	}
+	return raftwire.Server{}
+}
+
 func (s *site) powerOff() {
 	synctest.Wait()
 	s.checker.outages.Add(1)
+	if !s.off {
+		s.soleVoter = s.findSoleVoter()
+	}
 	s.off = true
 	for _, node := range s.Names() {
 		s.Crash(node)
@@ -93,6 +109,9 @@ func (w *world) newSite(name string) *site {
 		Tune: func(node *nodes.Config) {
 			node.FirstToken = 0              // derive it from the clock
 			node.CommitTimeout = time.Second // reduce the cost of simulating an idle cluster
+			if node.Node == s.soleVoter.Node {
+				node.Address, node.Members = s.soleVoter.Address, nil
+			}
 			if !s.standalone {
 				node.Federation = federationName
 			}
@@ -110,6 +129,7 @@ func (w *world) newSite(name string) *site {
 // install replaces a site's disks, and starts a new incarnation. saved is nil for an empty cluster.
 func (w *world) install(s *site, origin string, saved *recovery.State) {
 	s.powerOff()
+	s.soleVoter = raftwire.Server{}
 	s.incarnation = w.newIncarnation(s.Name(), origin)
 	w.current[s.Name()] = s
 	s.nodes = []string{s.prefix + "1"}
