@@ -96,7 +96,7 @@ func TestVolumeSnapshotsAtNewAddressesNeedRecovery(t *testing.T) {
 	argsOfCopy := func(i int, command ...string) []string {
 		name := c.Nodes[i].Name
 		return append(command, "--config", c.Layout().Config(name), "--data", filepath.Join(snapshots, name),
-			"--listen", addresses[i], "--members", strings.Join(members, ","))
+			"--listen", addresses[i], "--admin-listen=", "--members", strings.Join(members, ","))
 	}
 	startCopy := func(i int) *harness.Process {
 		return harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: argsOfCopy(i, "serve")})
