@@ -36,8 +36,8 @@ type Config struct {
 	// be the same on all of them. It is used only while the node's log is empty. Such a node
 	// waits for InitCluster, or until a cluster adds it.
 	Members map[string]string
-	// MinUptimeForInit delays InitCluster if there are fewer than three Members. They could be the wiped
-	// minority of a cluster that has grown, whose other nodes need time to dial them.
+	// MinUptimeForInit delays InitCluster after a start. Members could list the wiped first nodes of a
+	// cluster that has grown, whose other nodes need time to dial them.
 	MinUptimeForInit time.Duration
 	// FirstToken is the first fencing token of a new cluster. It must not exceed the first token of
 	// engine.MaxEpoch. If it is 0, it is derived from the wall clock.

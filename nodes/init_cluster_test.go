@@ -37,19 +37,29 @@ func TestEmptyNodesWaitForInit(t *testing.T) {
 	}
 }
 
-func TestWipedFirstNodeRejectsImmediateInit(t *testing.T) {
-	cfg := nodestest.Config{Nodes: 1, Tune: func(cfg *nodes.Config) { cfg.MinUptimeForInit = peers.MaxRedialInterval }}
-	inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
-		c.Prepare(nodestest.Extra{Host: "n2"})
-		c.Restart("n2")
-		require.NoError(t, c.Node(c.Leader()).Add(t.Context(), "n2", c.Address("n2")))
-		settle(c, 10*time.Second)
-		c.Crash("n1")
-		c.Exchange("n1", nil)
-		settle(c, time.Minute)
-		c.Restart("n1")
-		c.StartInit("n1")
-		settle(c, 10*time.Second)
-		assert.Empty(t, c.Node("n1").ClusterID())
-	})
+func TestWipedFirstNodesRejectImmediateInit(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		cfg := nodestest.Config{Nodes: size, Tune: func(cfg *nodes.Config) { cfg.MinUptimeForInit = peers.MaxRedialInterval }}
+		inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+			first := c.Names()
+			c.Prepare(nodestest.Extra{Host: "n4"})
+			c.Restart("n4")
+			require.NoError(t, c.Node(c.Leader()).Add(t.Context(), "n4", c.Address("n4")))
+			settle(c, 10*time.Second)
+			for _, name := range first {
+				c.Crash(name)
+				c.Exchange(name, nil)
+			}
+			c.Isolate("n4") // until its next attempt to connect
+			settle(c, time.Minute)
+			for _, name := range first {
+				c.Restart(name)
+			}
+			c.StartInit("n1")
+			settle(c, time.Second)
+			c.Net().HealAll()
+			settle(c, 10*time.Second)
+			assert.Empty(t, c.Node("n1").ClusterID())
+		})
+	}
 }

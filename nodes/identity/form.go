@@ -2,6 +2,7 @@ package identity
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -55,7 +56,13 @@ func (k *Keeper) form() *lockstepv1.Problem {
 		return notYet("%s has an empty disk and no member list, and is waiting to be added to cluster %q (`lockstep members add %s ADDRESS`)",
 			k.cfg.Node, k.cfg.Cluster, k.cfg.Node)
 	}
+	if k.record.Outdated != "" {
+		return problem("%s", k.record.Outdated)
+	}
 	if node := k.peerWithData(); node != "" {
+		if k.forming() {
+			return k.abandonCharter(node)
+		}
 		return cmp.Or(k.checkInvitation(node, k.heard[node]),
 			notYet("%s will join cluster %q once it reconnects to %s", k.cfg.Node, k.cfg.Cluster, node))
 	}
@@ -67,6 +74,16 @@ func (k *Keeper) form() *lockstepv1.Problem {
 		return why
 	}
 	return k.agree(charter)
+}
+
+// abandonCharter permanently disables the disk, because node has shown that the cluster already exists.
+// Creation would otherwise resume after a restart at which that node is down.
+func (k *Keeper) abandonCharter(node string) *lockstepv1.Problem {
+	k.record.Outdated = fmt.Sprintf("`lockstep init` was interrupted, because cluster %q already exists on %s: "+
+		"stop the nodes that it was run for, delete the data directories that it created, and see docs/troubleshoot/disaster-recovery.md",
+		k.cfg.Cluster, node)
+	save(k.deps.Raft, recordKey, k.record)
+	return problem("%s", k.record.Outdated)
 }
 
 // isInitStarted reports whether this node or another configured member has persisted a charter.

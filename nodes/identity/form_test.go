@@ -33,3 +33,13 @@ func TestInitDoesNotApplyToReplacedDisks(t *testing.T) {
 	assert.Empty(t, n2.record.Charter)
 	assert.Contains(t, n2.NotReadyReason(), "cannot be formed")
 }
+
+func TestCreationDoesNotResumeAfterContactWithExistingCluster(t *testing.T) {
+	existing, _, _ := formed(t)
+	n1 := agreeing(t, func() {})
+	n1.receiveIntro("n4", existing.Introduce("n1"))
+	n1.Proceed()
+	_, err := begin("n1", n1.disk)
+	assert.ErrorIs(t, err, ErrOutdated)
+	assert.ErrorContains(t, err, "already exists on n4")
+}
