@@ -210,6 +210,10 @@ func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Serv
 				m.Node, run[m.Node].Epoch, node, node)
 		}
 	}
+	if reason := run[node].Rejects; reason != "" {
+		return coded(exitcode.Config, "recover: an unidentified Lockstep node is running at the old address of %s (%s): "+
+			"stop it, or if it belongs to another cluster, block this machine's access to that address", node, reason)
+	}
 	if _, isRunning := run[node]; isRunning {
 		return coded(exitcode.Config, "recover: %s is still running at its old address, so this data directory is a copy: "+
 			"to test with real data, use `lockstepd backup restore FILE --rehearse DIR`", node)
@@ -222,9 +226,13 @@ func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Serv
 	for _, m := range others {
 		theirs := run[m.Node]
 		switch {
+		case theirs.HasLeader:
+			return coded(exitcode.Config, "recover: %s has a leader, so the cluster does not need a recovery: start %s, "+
+				"and if its address has changed, run `lockstep members set-address %[2]s ADDRESS`", m.Node, node)
 		case theirs.Rejects != "":
 			return coded(exitcode.Config, "recover: %s is running, but did not report its data (%s): "+
-				"stop it, and compare its data with `lockstepd recover` there", m.Node, theirs.Rejects)
+				"stop it, and compare its data with `lockstepd recover` there; "+
+				"if another cluster now has its address, block this machine's access to that address", m.Node, theirs.Rejects)
 		case cmp.Or(cmp.Compare(theirs.Term, own.Term), cmp.Compare(theirs.Index, own.Index)) > 0:
 			return coded(exitcode.Config,
 				"recover: %s has more data, up to entry %d of term %d: stop it, and run this command there", m.Node, theirs.Index, theirs.Term)

@@ -43,7 +43,9 @@ func TestUnnecessaryRecovery(t *testing.T) {
 		"another one has recovered": {
 			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has already been recovered and is in epoch 1700000000",
 		},
-		"the original is running": {map[string]livenodes.Node{"n1": {}}, "is a copy"},
+		"another one has a leader":  {map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1, HasLeader: true}}, "set-address n1"},
+		"the old address is reused": {map[string]livenodes.Node{"n1": {Rejects: "unknown CA"}}, "unidentified Lockstep node"},
+		"the original is running":   {map[string]livenodes.Node{"n1": {}}, "is a copy"},
 		"a majority has moved": {
 			map[string]livenodes.Node{"n2": {}, "n3": {HasMoved: true}, "n4": {HasMoved: true}, "n5": {HasMoved: true}}, "",
 		},

@@ -29,6 +29,8 @@ type Node struct {
 	Term, Index, Epoch uint64
 	// HasMoved is set if the node advertises an address that its log does not have.
 	HasMoved bool
+	// HasLeader is set if the node is following a leader or is the leader.
+	HasLeader bool
 	// Rejects is the error message if the node rejected the query.
 	Rejects string
 }
@@ -103,6 +105,6 @@ func call(ctx context.Context, network transport.Network, from *lockstepv1.Hello
 	said := welcome.GetIntroduction()
 	return Node{
 		Term: said.GetLastTerm(), Index: said.GetLastIndex(), Epoch: welcome.GetEpoch(), Rejects: welcome.GetProblem().GetDetail(),
-		HasMoved: said.GetMovedFrom() != "",
+		HasMoved: said.GetMovedFrom() != "", HasLeader: said.GetLastIndex() > 0 && !said.GetUnsettled(),
 	}, welcome.GetCluster() == from.GetCluster() && welcome.GetClusterId() != ""
 }
