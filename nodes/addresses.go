@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/group/raftwire"
 )
 
@@ -32,36 +33,46 @@ func (n *Node) checkNotCopy() error {
 	n.deps.Logger.Info("node address changed; checking for an instance at the old address", "old", former, "new", n.cfg.Address)
 	for range originalProbes {
 		<-n.deps.Clocks.Mono.After(originalProbePause)
-		found := n.peers.IntroductionsAt(n.lifetime, map[string]string{self: former})[self]
-		if found.GetClusterId() == keeper.ClusterID() && found.GetProcess() != keeper.Process(self) {
+		if n.isOtherInstance(n.peers.IntroductionsAt(n.lifetime, map[string]string{self: former})[self]) {
 			return keeper.MarkCopy()
 		}
 	}
 	return nil
 }
 
-// awaitMoveConfirmation blocks while the node has moved and must not join. It returns false if ctx is
-// done. It only sends probes, because a peer that accepted a handshake from a copied disk would reject
-// the original from then on.
-func (n *Node) awaitMoveConfirmation(ctx context.Context, raft *raftwire.Raft) bool {
+// isOtherInstance reports whether the response to a probe for this node came from another of its processes.
+func (n *Node) isOtherInstance(response *lockstepv1.Introduction) bool {
 	keeper := n.identity.Load()
-	if keeper.MovedFrom() == "" {
-		return true
+	return response.GetClusterId() == keeper.ClusterID() && response.GetProcess() != keeper.Process(n.cfg.Node)
+}
+
+// probeStoredAddresses blocks until the node may dial its peers, which is immediately if its log has its
+// advertised address. It returns ErrOutdated if a moved node finds its original, or the error of ctx.
+func (n *Node) probeStoredAddresses(ctx context.Context, raft *raftwire.Raft) error {
+	keeper := n.identity.Load()
+	if keeper.MayDialPeers(nil) {
+		return nil
 	}
-	others := make(map[string]string)
-	for _, m := range raft.Voters() {
-		if m.Node != n.cfg.Node {
-			others[m.Node] = m.Address
+	stored := make(map[string]string)
+	for _, m := range raft.Members() {
+		if m.Voter || m.Node == n.cfg.Node {
+			stored[m.Node] = m.Address
 		}
 	}
-	for !keeper.ConfirmMove(n.peers.IntroductionsWithin(ctx, others, requiredProbeTimeout)) {
+	for {
+		probed := n.peers.IntroductionsWithin(ctx, stored, requiredProbeTimeout)
+		if keeper.MovedFrom() != "" && n.isOtherInstance(probed[n.cfg.Node]) {
+			return keeper.MarkCopy()
+		}
+		if keeper.MayDialPeers(probed) {
+			return nil
+		}
 		select {
 		case <-ctx.Done():
-			return false
+			return ctx.Err()
 		case <-n.deps.Clocks.Mono.After(voterProbePause):
 		}
 	}
-	return true
 }
 
 // storeAddresses applies pending address changes. A member's address is only updated if it responds at

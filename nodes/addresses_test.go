@@ -127,6 +127,80 @@ func TestSetAddressDoesNotAdmitCopiesOfRunningNodes(t *testing.T) {
 	})
 }
 
+// Responding to a probe does not commit a voter to the copy, so it must not count as acceptance.
+func TestRejectedCopyFormsNoQuorumInLaterPartition(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		settle(c, 10*time.Second)
+		c.Prepare(nodestest.Extra{Host: "new-n1", Node: "n1", Disk: c.Store("n1").Clone()})
+		c.Net().Partition("new-n1", "n1")
+		c.Restart("new-n1")
+		settle(c, 30*time.Second)
+		c.Net().Partition("new-n1", "n2")
+		c.Net().Partition("n3", "n1")
+		c.Net().Partition("n3", "n2")
+		settle(c, time.Minute)
+		require.Error(t, c.Node("new-n1").Ready())
+		require.Error(t, c.Node("n3").Ready())
+	})
+}
+
+func TestCopyFindsOriginalOnceItsNetworkIsUp(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		settle(c, 10*time.Second)
+		c.Prepare(nodestest.Extra{Host: "new-n1", Node: "n1", Disk: c.Store("n1").Clone()})
+		c.Isolate("new-n1")
+		c.Restart("new-n1")
+		settle(c, 30*time.Second)
+		c.Net().HealAll()
+		require.ErrorIs(t, c.AwaitExit("new-n1"), nodes.ErrOutdated)
+	})
+}
+
+func TestDisksLeftBehindAfterSetAddressFormNoQuorum(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		moved := []string{"n2", "n3"}
+		for _, name := range moved {
+			settle(c, 10*time.Second)
+			require.NoError(t, c.Node(c.Leader()).SetAddress(t.Context(), name, c.Address("new-"+name), false /* force */))
+			settle(c, time.Second)
+			moveNodes(c, name)
+		}
+		c.Restart("n2") // raises the start count, so that the disk no longer looks stale
+		settle(c, 10*time.Second)
+		c.Crash("n2")
+		for _, name := range moved {
+			for _, other := range []string{"n1", "new-n2", "new-n3"} {
+				c.Net().Partition(name, other)
+			}
+			c.Restart(name)
+		}
+		settle(c, time.Minute)
+		for _, name := range moved {
+			require.ErrorContains(t, c.Node(name).Ready(), "may be a copy")
+		}
+	})
+}
+
+// A node that was added under a DNS name may advertise its IP address instead.
+func TestNodeReachableAtStoredAddressRestartsWithMajority(t *testing.T) {
+	advertiseIP := func(cfg *nodes.Config) {
+		if cfg.Node == "n4" {
+			cfg.Address = "10.0.0.4:1"
+		}
+	}
+	inCluster(t, nodestest.Config{Nodes: 2, Tune: advertiseIP}, func(t *testing.T, c *nodestest.Cluster) {
+		c.Prepare(nodestest.Extra{Host: "n4"})
+		c.Restart("n4")
+		require.NoError(t, c.Node(c.Leader()).Add(t.Context(), "n4", c.Address("n4")))
+		settle(c, 10*time.Second)
+		c.Crash("n1")
+		c.Crash("n4")
+		c.Restart("n4")
+		settle(c, 20*time.Second)
+		require.NoError(t, c.Node("n4").Ready())
+	})
+}
+
 func TestNodeThatMissedSetAddressRestoresQuorum(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		settle(c, 10*time.Second)

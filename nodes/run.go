@@ -62,7 +62,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(func() { n.tracker.Run(serving, n.electable(raft)) })
 	loops.Go(func() { watcher.Run(serving) })
 	loops.Go(func() { n.resignWhenSlow(serving, raft) })
-	loops.Go(func() { n.followMembers(serving, raft) })
+	group.Go(func() error { return n.followMembers(serving, raft) })
 	loops.Go(func() { n.keepMembers(serving, raft) })
 	loops.Go(func() { n.compareReplicas(serving, raft) })
 	n.startedAt = n.deps.Clocks.Mono.Now()
@@ -157,10 +157,13 @@ func (n *Node) timeout(d time.Duration) (context.Context, context.CancelFunc) {
 }
 
 // followMembers keeps this node connected to the members of the latest configuration. Before the
-// first configuration exists, it uses Config.Members.
-func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
-	if !n.awaitMoveConfirmation(ctx, raft) {
-		return
+// first configuration exists, it uses Config.Members. It fails if the disk turns out to be a copy.
+func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) error {
+	if err := n.probeStoredAddresses(ctx, raft); err != nil {
+		if ctx.Err() != nil {
+			return nil
+		}
+		return fmt.Errorf("nodes: %w", err)
 	}
 	pace := poller{node: n, raft: raft, interval: memberCheckInterval, wake: raft.MembersSettled()}
 	var known map[string]string
@@ -185,7 +188,7 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
 		}
 		leftOut = why
 		if !pace.wait(ctx) {
-			return
+			return nil
 		}
 	}
 }

@@ -3,14 +3,28 @@ package identity
 import (
 	"cmp"
 	"fmt"
+	"maps"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// A node has moved if it has changed its advertised address to one that the log does not have. It
-// cannot tell whether its disk was moved or copied, and copies of a majority of the disks would form a
-// second quorum. A moved node therefore only joins once at least half of the voters have responded at
-// their stored addresses. Every quorum of the original disks includes one of them.
+// A node that advertises an address that its log does not have cannot tell whether its disk was moved,
+// copied, or left behind in a move. Such disks could form a second quorum, so the node only joins once at
+// least half of the voters have accepted its process. They reject the disk's other processes from then on,
+// and every quorum includes one of them.
+
+// addressCheck is a node's progress in confirming its advertised address.
+type addressCheck int
+
+const (
+	// addressConfirmed means that the address does not prevent the node from joining.
+	addressConfirmed addressCheck = iota
+	// awaitingProbes means that the node must not dial its peers yet. A peer that accepted a copy would
+	// reject the original, even if the copy never joins.
+	awaitingProbes
+	// awaitingAcceptance means that half of the voters have responded at their stored addresses.
+	awaitingAcceptance
+)
 
 // beginMove records a move if the advertised address has changed since the last start. A mismatch with
 // the cluster configuration is not enough, because a restart would then undo `members set-address`.
@@ -32,7 +46,9 @@ func (k *Keeper) beginMove() error {
 		k.record.MovedFrom = ""
 	}
 	k.formerAddress = cmp.Or(k.record.MovedFrom, k.formerAddress)
-	k.isMoveUnconfirmed = k.record.MovedFrom != ""
+	if k.record.MovedFrom != "" || stored != "" && stored != k.cfg.Address {
+		k.addressCheck = awaitingProbes
+	}
 	return nil
 }
 
@@ -40,44 +56,68 @@ func (k *Keeper) beginMove() error {
 // copy. It is empty unless the node has started at a new address, with or without `members set-address`.
 func (k *Keeper) FormerAddress() string { return k.formerAddress }
 
-// ConfirmMove lets a moved node join if enough voters have responded to probes at their stored
-// addresses. It reports whether the node may now connect to its peers.
-func (k *Keeper) ConfirmMove(probed map[string]*lockstepv1.Introduction) bool {
+// MayDialPeers reports whether the node may connect to its peers. probed holds the latest responses from
+// the stored addresses of the voters and of this node, and may be nil.
+func (k *Keeper) MayDialPeers(probed map[string]*lockstepv1.Introduction) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.confirmMove(probed)
+	// For example, the node was added under a DNS name and advertises its IP address.
+	isAtStoredAddress := k.record.MovedFrom == "" && probed[k.cfg.Node].GetProcess() == k.process
+	switch {
+	case k.addressCheck != awaitingProbes:
+	case isAtStoredAddress, k.hasNewerLogWithAddress(probed):
+		k.addressCheck = addressConfirmed
+	case k.includesHalfOfVoters(probed):
+		k.addressCheck = awaitingAcceptance
+	}
+	return k.addressCheck != awaitingProbes
 }
 
-// confirmMove implements ConfirmMove. k.mu must be held.
-func (k *Keeper) confirmMove(intros map[string]*lockstepv1.Introduction) bool {
-	if !k.isMoveUnconfirmed {
-		return true
+// confirmMove reports whether the node's address allows it to join, given the introductions that it has
+// accepted. k.mu must be held.
+func (k *Keeper) confirmMove(accepted map[string]*lockstepv1.Introduction) bool {
+	mutual := maps.Clone(accepted)
+	maps.DeleteFunc(mutual, func(_ string, intro *lockstepv1.Introduction) bool {
+		return intro.GetMemory().GetProcess() != k.process
+	})
+	if k.hasNewerLogWithAddress(accepted) || k.addressCheck == awaitingAcceptance && k.includesHalfOfVoters(mutual) {
+		k.addressCheck = addressConfirmed
 	}
-	own, unmovedVoters := k.own(), 0
+	return k.addressCheck == addressConfirmed
+}
+
+// hasNewerLogWithAddress reports whether the advertised address was stored while this node was down.
+func (k *Keeper) hasNewerLogWithAddress(intros map[string]*lockstepv1.Introduction) bool {
+	own := k.own()
+	for _, intro := range intros {
+		isNewer := intro.GetClusterId() == k.record.Cluster && compare(intro, own) > 0
+		if isNewer && find(intro.GetMembers(), k.cfg.Node).GetAddress() == k.cfg.Address {
+			return true
+		}
+	}
+	return false
+}
+
+// includesHalfOfVoters reports whether intros covers at least half of the voters, not counting this node
+// or any that has moved.
+func (k *Keeper) includesHalfOfVoters(intros map[string]*lockstepv1.Introduction) bool {
+	members, unmovedVoters := k.own().GetMembers(), 0
 	for node, intro := range intros {
-		if intro.GetClusterId() != k.record.Cluster {
-			continue
-		}
-		if compare(intro, own) > 0 && find(intro.GetMembers(), k.cfg.Node).GetAddress() == k.cfg.Address {
-			k.isMoveUnconfirmed = false // the address was stored while this node was down
-		}
-		if find(own.GetMembers(), node).GetVoter() && intro.GetMovedFrom() == "" {
+		if node != k.cfg.Node && intro.GetClusterId() == k.record.Cluster && find(members, node).GetVoter() && intro.GetMovedFrom() == "" {
 			unmovedVoters++
 		}
 	}
-	if 2*unmovedVoters >= voters(own.GetMembers()) {
-		k.isMoveUnconfirmed = false
-	}
-	return !k.isMoveUnconfirmed
+	return 2*unmovedVoters >= voters(members)
 }
 
-// unconfirmedMove explains what a moved node is waiting for.
+// unconfirmedMove explains what a node with an unconfirmed address is waiting for.
 func (k *Keeper) unconfirmedMove() *lockstepv1.Problem {
-	return notYet("%[1]s has moved from %[2]s to %[3]s, so its disk may be a copy; "+
-		"it is waiting for %[4]d of the other voters to respond at their stored addresses: start them, or set advertise to %[2]s; "+
-		"if this is a copy for testing, stop it; if the old addresses are gone for good, "+
+	return notYet("%[1]s advertises %[3]s but is stored as %[2]s, so its disk may be a copy; "+
+		"it is waiting for %[4]d of the other voters to accept it: if it is a copy or was left behind in a move, stop it; "+
+		"otherwise start them, set advertise to %[2]s, or run `lockstep members set-address %[1]s %[3]s`; "+
+		"if the cluster has no quorum and its old addresses are gone for good, "+
 		"run `lockstepd recover` on one node only, and add the others with empty data directories (docs/operate/nodes.md)",
-		k.cfg.Node, k.record.MovedFrom, k.cfg.Address, (voters(k.own().GetMembers())+1)/2)
+		k.cfg.Node, cmp.Or(k.storedAddress(), k.record.MovedFrom), k.cfg.Address, (voters(k.own().GetMembers())+1)/2)
 }
 
 // finishMove clears the move once the cluster has committed another address. k.mu must be held.

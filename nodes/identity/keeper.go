@@ -103,8 +103,8 @@ type Keeper struct {
 	ahead *newerConfig
 	// expelled holds the reason given by peers if they no longer consider this node a member.
 	expelled string
-	// isMoveUnconfirmed is set while a node that has moved must not join. See address.go.
-	isMoveUnconfirmed bool
+	// addressCheck keeps a node from joining while its disk may be a copy. See address.go.
+	addressCheck addressCheck
 	// ready is set once the node has joined its cluster.
 	ready bool
 	// waits is the reason the node has not joined yet.
@@ -203,7 +203,7 @@ func (k *Keeper) Disk(node string) string {
 func (k *Keeper) Introduce(node string) *lockstepv1.Introduction {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.record.Silent {
+	if k.record.Silent && node != k.cfg.Node { // probing its own address is not contact with a peer
 		k.record.Silent = false
 		save(k.deps.Raft, recordKey, k.record)
 	}
@@ -424,6 +424,9 @@ func listed(servers []raftwire.Server) []*lockstepv1.DiskMember {
 
 // bootstrap writes the initial Raft configuration, using the members in record.Charter.
 func (k *Keeper) bootstrap() *lockstepv1.Problem {
+	if k.record.Outdated != "" {
+		return problem("%s", k.record.Outdated)
+	}
 	k.deps.CreatingCluster()
 	if err := k.deps.Raft.Bootstrap(k.record.servers()); err != nil && !errors.Is(err, raftwire.ErrHasState) {
 		return problem("%s failed to write the initial Raft configuration: %v", k.cfg.Node, err)

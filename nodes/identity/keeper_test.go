@@ -439,3 +439,10 @@ func TestNodesWithDifferentMembersShowBothLists(t *testing.T) {
 	assert.Contains(t, n1.InitCluster(map[string]*lockstepv1.Introduction{"n2": intro}).GetDetail(),
 		"n1 has n1=n1:1,n2=n2:1,n3=n3:1, n2 has n1=n1:1,n2=n2:1;")
 }
+
+// Otherwise a stale copy could catch up with the original's start count by restarting in isolation.
+func TestProbeOfOwnAddressDoesNotCountAsStart(t *testing.T) {
+	n1, _, _ := formed(t)
+	first := start(t, "n1", n1.disk).Introduce("n1")
+	assert.Equal(t, first.GetStart(), start(t, "n1", n1.disk).Introduce("n1").GetStart())
+}
