@@ -60,8 +60,8 @@ func (k *Keeper) form() *lockstepv1.Problem {
 		return problem("%s", k.record.Outdated)
 	}
 	if node := k.peerWithData(); node != "" {
-		if k.forming() {
-			return k.abandonCharter(node)
+		if k.isInitStarted() {
+			return k.abandonCreation(node)
 		}
 		return cmp.Or(k.checkInvitation(node, k.heard[node]),
 			notYet("%s will join cluster %q once it reconnects to %s", k.cfg.Node, k.cfg.Cluster, node))
@@ -76,20 +76,21 @@ func (k *Keeper) form() *lockstepv1.Problem {
 	return k.agree(charter)
 }
 
-// abandonCharter permanently disables the disk, because node has shown that the cluster already exists.
-// Creation would otherwise resume after a restart at which that node is down.
-func (k *Keeper) abandonCharter(node string) *lockstepv1.Problem {
-	k.record.Outdated = fmt.Sprintf("`lockstep init` was interrupted, because cluster %q already exists on %s: "+
-		"stop the nodes that it was run for, delete the data directories that it created, and see docs/troubleshoot/disaster-recovery.md",
-		k.cfg.Cluster, node)
+// abandonCreation permanently disables the disk, because node has shown that the cluster already exists.
+// Creation would otherwise resume after a restart at which that node is unreachable.
+func (k *Keeper) abandonCreation(node string) *lockstepv1.Problem {
+	k.record.Outdated = fmt.Sprintf("%s has abandoned `lockstep init`, because cluster %q already exists on %s: "+
+		"its data directory has no data, so stop the node and delete that directory; then see `lockstep status`",
+		k.cfg.Node, k.cfg.Cluster, node)
 	save(k.deps.Raft, recordKey, k.record)
 	return problem("%s", k.record.Outdated)
 }
 
-// isInitStarted reports whether this node or another configured member has persisted a charter.
+// isInitStarted reports whether this node or another configured member has persisted a charter, and is
+// waiting for the rest to agree.
 func (k *Keeper) isInitStarted() bool {
 	for node := range k.cfg.Members {
-		if node != k.cfg.Node && k.heard[node].GetClusterId() != "" {
+		if node != k.cfg.Node && k.heard[node].GetForming() {
 			return true
 		}
 	}

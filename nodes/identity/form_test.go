@@ -36,10 +36,14 @@ func TestInitDoesNotApplyToReplacedDisks(t *testing.T) {
 
 func TestCreationDoesNotResumeAfterContactWithExistingCluster(t *testing.T) {
 	existing, _, _ := formed(t)
-	n1 := agreeing(t, func() {})
+	n1, n2 := agreeing(t, func() {}), start(t, "n2", nil)
+	n2.receiveIntro("n4", existing.Introduce("n2"))
+	introducePair(n1, n2) // n2 learns of the charter, but does not store it
 	n1.receiveIntro("n4", existing.Introduce("n1"))
-	n1.Proceed()
-	_, err := begin("n1", n1.disk)
-	assert.ErrorIs(t, err, ErrOutdated)
-	assert.ErrorContains(t, err, "already exists on n4")
+	for _, n := range []*process{n1, n2} {
+		n.Proceed()
+		_, err := begin(n.node, n.disk)
+		assert.ErrorIs(t, err, ErrOutdated, n.node)
+		assert.ErrorContains(t, err, "already exists on n4", n.node)
+	}
 }
