@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/group/raftwire"
 )
 
@@ -25,34 +24,36 @@ const (
 // checkNotCopy returns ErrOutdated if this node has a new address, but another instance is still
 // running at the old one. The copy could otherwise join a member that cannot reach the original.
 func (n *Node) checkNotCopy() error {
-	keeper := n.identity.Load()
-	self, former := n.cfg.Node, keeper.FormerAddress()
+	former := n.identity.Load().FormerAddress()
 	if former == "" {
 		return nil
 	}
 	n.deps.Logger.Info("node address changed; checking for an instance at the old address", "old", former, "new", n.cfg.Address)
 	for range originalProbes {
 		<-n.deps.Clocks.Mono.After(originalProbePause)
-		if n.isOtherInstance(n.peers.IntroductionsAt(n.lifetime, map[string]string{self: former})[self]) {
-			return keeper.MarkCopy()
+		if err := n.probeOriginal(n.lifetime); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// isOtherInstance reports whether the response to a probe for this node came from another of its processes.
-func (n *Node) isOtherInstance(response *lockstepv1.Introduction) bool {
+// probeOriginal probes the node's former address. If another instance responds there, it disables this
+// disk and returns ErrOutdated.
+func (n *Node) probeOriginal(ctx context.Context) error {
 	keeper := n.identity.Load()
-	return response.GetClusterId() == keeper.ClusterID() && response.GetProcess() != keeper.Process(n.cfg.Node)
+	self, former := n.cfg.Node, keeper.FormerAddress()
+	found := n.peers.IntroductionsAt(ctx, map[string]string{self: former})[self]
+	if found.GetClusterId() == keeper.ClusterID() && found.GetProcess() != keeper.Process(self) {
+		return keeper.MarkCopy()
+	}
+	return nil
 }
 
-// probeStoredAddresses blocks until the node may dial its peers, which is immediately if its log has its
-// advertised address. It returns ErrOutdated if a moved node finds its original, or the error of ctx.
-func (n *Node) probeStoredAddresses(ctx context.Context, raft *raftwire.Raft) error {
+// confirmAddress runs the probes of a node whose log does not have its advertised address, until the node
+// has joined or ctx is done. It returns ErrOutdated if a moved node finds its original.
+func (n *Node) confirmAddress(ctx context.Context, raft *raftwire.Raft) error {
 	keeper := n.identity.Load()
-	if keeper.MayDialPeers(nil) {
-		return nil
-	}
 	stored := make(map[string]string)
 	for _, m := range raft.Members() {
 		if m.Voter || m.Node == n.cfg.Node {
@@ -60,16 +61,21 @@ func (n *Node) probeStoredAddresses(ctx context.Context, raft *raftwire.Raft) er
 		}
 	}
 	for {
-		probed := n.peers.IntroductionsWithin(ctx, stored, requiredProbeTimeout)
-		if keeper.MovedFrom() != "" && n.isOtherInstance(probed[n.cfg.Node]) {
-			return keeper.MarkCopy()
+		isMovePending := keeper.MovedFrom() != "" && !keeper.Ready()
+		if isMovePending {
+			if err := n.probeOriginal(ctx); err != nil {
+				return err
+			}
 		}
-		if keeper.MayDialPeers(probed) {
+		if !keeper.MayDialPeers() {
+			keeper.RecordProbes(n.peers.IntroductionsWithin(ctx, stored, requiredProbeTimeout))
+		}
+		if !isMovePending && keeper.MayDialPeers() {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return ctx.Err()
+			return nil
 		case <-n.deps.Clocks.Mono.After(voterProbePause):
 		}
 	}

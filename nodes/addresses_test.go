@@ -145,15 +145,19 @@ func TestRejectedCopyFormsNoQuorumInLaterPartition(t *testing.T) {
 }
 
 func TestCopyFindsOriginalOnceItsNetworkIsUp(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		settle(c, 10*time.Second)
-		c.Prepare(nodestest.Extra{Host: "new-n1", Node: "n1", Disk: c.Store("n1").Clone()})
-		c.Isolate("new-n1")
-		c.Restart("new-n1")
-		settle(c, 30*time.Second)
-		c.Net().HealAll()
-		require.ErrorIs(t, c.AwaitExit("new-n1"), nodes.ErrOutdated)
-	})
+	for _, unreachable := range [][]string{{"n1", "n2", "n3"}, {"n1"}} {
+		inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+			settle(c, 10*time.Second)
+			c.Prepare(nodestest.Extra{Host: "new-n1", Node: "n1", Disk: c.Store("n1").Clone()})
+			for _, name := range unreachable {
+				c.Net().Partition("new-n1", name)
+			}
+			c.Restart("new-n1")
+			settle(c, 30*time.Second)
+			c.Net().HealAll()
+			require.ErrorIs(t, c.AwaitExit("new-n1"), nodes.ErrOutdated)
+		})
+	}
 }
 
 func TestDisksLeftBehindAfterSetAddressFormNoQuorum(t *testing.T) {

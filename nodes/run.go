@@ -57,12 +57,13 @@ func (n *Node) Run(ctx context.Context) error {
 		defer n.listenerClosed.Store(true)
 		return n.peers.Serve(serving, listener)
 	})
+	group.Go(func() error { return n.confirmAddress(serving, raft) })
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { n.tracker.Run(serving, n.electable(raft)) })
 	loops.Go(func() { watcher.Run(serving) })
 	loops.Go(func() { n.resignWhenSlow(serving, raft) })
-	group.Go(func() error { return n.followMembers(serving, raft) })
+	loops.Go(func() { n.followMembers(serving, raft) })
 	loops.Go(func() { n.keepMembers(serving, raft) })
 	loops.Go(func() { n.compareReplicas(serving, raft) })
 	n.startedAt = n.deps.Clocks.Mono.Now()
@@ -157,14 +158,8 @@ func (n *Node) timeout(d time.Duration) (context.Context, context.CancelFunc) {
 }
 
 // followMembers keeps this node connected to the members of the latest configuration. Before the
-// first configuration exists, it uses Config.Members. It fails if the disk turns out to be a copy.
-func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) error {
-	if err := n.probeStoredAddresses(ctx, raft); err != nil {
-		if ctx.Err() != nil {
-			return nil
-		}
-		return fmt.Errorf("nodes: %w", err)
-	}
+// first configuration exists, it uses Config.Members.
+func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
 	pace := poller{node: n, raft: raft, interval: memberCheckInterval, wake: raft.MembersSettled()}
 	var known map[string]string
 	var leftOut string
@@ -172,7 +167,7 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) error {
 		now := n.members(raft)
 		if !maps.Equal(now, known) {
 			if at := now[n.cfg.Node]; at != "" && at != n.cfg.Address && !isWildcard(n.cfg.Address) {
-				n.deps.Logger.Warn("advertised address does not match the member list; see docs/operate/nodes.md",
+				n.deps.Logger.Warn("advertised address does not match the member list, which can block a restart; see docs/operate/nodes.md",
 					"expected", at, "advertised", n.cfg.Address)
 			}
 			if network, can := n.deps.Network.(transport.Prefetcher); can {
@@ -180,7 +175,9 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) error {
 			}
 			known = now
 		}
-		n.peers.SetMembers(now)
+		if n.identity.Load().MayDialPeers() {
+			n.peers.SetMembers(now)
+		}
 		why := n.identity.Load().LeftOut()
 		if why != "" && why != leftOut {
 			n.deps.Logger.Warn("this node is no longer a cluster member", "reason", why)
@@ -188,7 +185,7 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) error {
 		}
 		leftOut = why
 		if !pace.wait(ctx) {
-			return nil
+			return
 		}
 	}
 }

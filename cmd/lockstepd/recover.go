@@ -221,6 +221,7 @@ func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Serv
 	if len(others) > 0 && canFormQuorum(append(slices.Collect(maps.Values(run)), own), len(others)+1) {
 		return coded(exitcode.Config,
 			"recover: a majority of the voters is still available: start %s with its data directory to avoid data loss; "+
+				"if a node is waiting because of its address, correct its advertise option; "+
 				"once the cluster has a quorum, replace the lost disks: `lockstep members replace --help`", node)
 	}
 	for _, m := range others {

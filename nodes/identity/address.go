@@ -10,7 +10,7 @@ import (
 
 // A node that advertises an address that its log does not have cannot tell whether its disk was moved,
 // copied, or left behind in a move. Such disks could form a second quorum, so the node only joins once at
-// least half of the voters have accepted its process. They reject the disk's other processes from then on,
+// least half of the voters have accepted its process. Each voter accepts one process per disk at a time,
 // and every quorum includes one of them.
 
 // addressCheck is a node's progress in confirming its advertised address.
@@ -56,9 +56,16 @@ func (k *Keeper) beginMove() error {
 // copy. It is empty unless the node has started at a new address, with or without `members set-address`.
 func (k *Keeper) FormerAddress() string { return k.formerAddress }
 
-// MayDialPeers reports whether the node may connect to its peers. probed holds the latest responses from
-// the stored addresses of the voters and of this node, and may be nil.
-func (k *Keeper) MayDialPeers(probed map[string]*lockstepv1.Introduction) bool {
+// MayDialPeers reports whether the node may connect to its peers. Until then, it must call RecordProbes.
+func (k *Keeper) MayDialPeers() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.addressCheck != awaitingProbes
+}
+
+// RecordProbes advances the address check with the responses from the stored addresses of the voters and
+// of this node.
+func (k *Keeper) RecordProbes(probed map[string]*lockstepv1.Introduction) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	// For example, the node was added under a DNS name and advertises its IP address.
@@ -70,12 +77,11 @@ func (k *Keeper) MayDialPeers(probed map[string]*lockstepv1.Introduction) bool {
 	case k.includesHalfOfVoters(probed):
 		k.addressCheck = awaitingAcceptance
 	}
-	return k.addressCheck != awaitingProbes
 }
 
-// confirmMove reports whether the node's address allows it to join, given the introductions that it has
+// confirmAddress reports whether the node's address allows it to join, given the introductions that it has
 // accepted. k.mu must be held.
-func (k *Keeper) confirmMove(accepted map[string]*lockstepv1.Introduction) bool {
+func (k *Keeper) confirmAddress(accepted map[string]*lockstepv1.Introduction) bool {
 	mutual := maps.Clone(accepted)
 	maps.DeleteFunc(mutual, func(_ string, intro *lockstepv1.Introduction) bool {
 		return intro.GetMemory().GetProcess() != k.process
@@ -110,12 +116,13 @@ func (k *Keeper) includesHalfOfVoters(intros map[string]*lockstepv1.Introduction
 	return 2*unmovedVoters >= voters(members)
 }
 
-// unconfirmedMove explains what a node with an unconfirmed address is waiting for.
-func (k *Keeper) unconfirmedMove() *lockstepv1.Problem {
+// unconfirmedAddress explains what a node with an unconfirmed address is waiting for.
+func (k *Keeper) unconfirmedAddress() *lockstepv1.Problem {
 	return notYet("%[1]s advertises %[3]s but is stored as %[2]s, so its disk may be a copy; "+
 		"it is waiting for %[4]d of the other voters to accept it: if it is a copy or was left behind in a move, stop it; "+
-		"otherwise start them, set advertise to %[2]s, or run `lockstep members set-address %[1]s %[3]s`; "+
-		"if the cluster has no quorum and its old addresses are gone for good, "+
+		"otherwise start the other voters, or set advertise to %[2]s; "+
+		"if the cluster has a quorum, you can also run `lockstep members set-address %[1]s %[3]s`; "+
+		"if it has none and its old addresses are gone for good, "+
 		"run `lockstepd recover` on one node only, and add the others with empty data directories (docs/operate/nodes.md)",
 		k.cfg.Node, cmp.Or(k.storedAddress(), k.record.MovedFrom), k.cfg.Address, (voters(k.own().GetMembers())+1)/2)
 }

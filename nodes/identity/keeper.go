@@ -260,8 +260,8 @@ func (k *Keeper) returned() *lockstepv1.Problem {
 		return problem("%s", k.record.Outdated)
 	}
 	accepted := k.accepted()
-	if !k.confirmMove(accepted) {
-		return k.unconfirmedMove()
+	if !k.confirmAddress(accepted) {
+		return k.unconfirmedAddress()
 	}
 	silent, enough := k.silent(k.roster(), accepted)
 	// A peer may have a newer configuration. Require a majority in both its configuration and ours, so

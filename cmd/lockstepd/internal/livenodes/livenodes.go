@@ -27,7 +27,7 @@ const timeout = 5 * time.Second
 type Node struct {
 	// Term and Index identify the node's last log entry. Both are 0 if it did not report them.
 	Term, Index, Epoch uint64
-	// HasMoved is set if the node advertises an address that its log does not have.
+	// HasMoved is set if the node has changed its advertised address to one that its log does not have.
 	HasMoved bool
 	// HasLeader is set if the node is following a leader or is the leader.
 	HasLeader bool
