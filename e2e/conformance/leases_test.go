@@ -52,7 +52,7 @@ func TestLeaseExpiresWithItsAdopter(t *testing.T) {
 	testenv.Slow(t, "outlasts two TTLs")
 	run(t, func(s *scenario) {
 		c := s.open("ttl=8")
-		adopter := c.Hold("adopt secret=%s", c.Do("lease /job ttl=8"))
+		adopter := c.Hold("adopt secret=%s", c.Do("lease /job ttl=600"))
 		c.Do("lease /unadopted ttl=600")
 		time.Sleep(10 * time.Second)
 		adopter.Send("check").Expect("ok")

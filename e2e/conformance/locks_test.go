@@ -162,6 +162,49 @@ func TestRequestsQueueInCallOrder(t *testing.T) {
 	})
 }
 
+func TestSharedRequestsOnlyWaitForExclusiveOnes(t *testing.T) {
+	run(t, func(s *scenario) {
+		const readers = 3 // fewer than the connections of an HTTP client
+		net := s.newNetwork()
+		c := s.open("", net.env...)
+		c.Hold("lock /session")
+		var groups [][]*Call
+		enqueue := func(request string, n int) {
+			var group []*Call
+			for range n {
+				group = append(group, c.Start("%s", request))
+				c.Do("sync")
+			}
+			groups = append(groups, group)
+		}
+		var warmUp []*Call
+		for i := range 4 * readers { // opens the connections, which needs responses
+			warmUp = append(warmUp, c.Start("lock /warm/%d", i))
+		}
+		for _, call := range warmUp {
+			call.Held().Release()
+		}
+		net.delayResponses()
+		for range 3 {
+			enqueue("lock /a shared", readers)
+			enqueue("lock /a", 1)
+		}
+		harness.Eventually(s.T, "concurrent shared requests", func() bool { return len(s.holders("/a")) > 1 })
+		require.Empty(s, s.waiters("/a"), "the exclusive request must wait for the responses")
+		net.reset()
+		net.heal()
+		s.awaitWaiters("/a", 2*readers+3)
+		for _, group := range groups { // hangs if a request has overtaken an earlier group
+			for _, call := range group {
+				call.Held()
+			}
+			for _, call := range group {
+				call.Release()
+			}
+		}
+	})
+}
+
 func TestOneSessionAndFewConnections(t *testing.T) {
 	run(t, func(s *scenario) {
 		const maxConnections, locks, watches, leases = 16, 100, 120, 30

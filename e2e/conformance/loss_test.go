@@ -32,6 +32,68 @@ func TestCloseWaitsForTheWork(t *testing.T) {
 	})
 }
 
+func TestCloseLeavesOpenBlocksHeld(t *testing.T) {
+	testenv.Slow(t, "outlasts a TTL")
+	run(t, func(s *scenario) {
+		c := s.open("ttl=10")
+		blocks := []*Call{c.Hold("lock /open/a"), c.Hold("lock /open/b /open/c"), c.Hold("once /open/job run=1")}
+		if s.language.Name != "go" { // in Go, the application extends an adopted lease
+			blocks = append(blocks, c.Hold("adopt secret=%s", c.Do("lease /open/lease ttl=600")))
+		}
+		bare, finished, before := c.Hold("acquire /other/bare"), c.Hold("lock /other/finished"), s.holders("/open")
+		closing := c.Start("close")
+		finished.Lost()
+		finished.ReleaseLost()
+		closing.Expect("ok")
+		s.awaitUnused("/other")
+		bare.ReleaseLost()
+		time.Sleep(12 * time.Second)
+		require.Len(s, s.holders("/open"), len(before), "a block was released prematurely")
+		for _, block := range blocks {
+			block.Lost()
+			block.ReleaseLost()
+		}
+		s.awaitUnused("/")
+	})
+}
+
+// The stop margin is minutes long, so a close that waited for its caller would hang.
+func TestCloseInsideABlockDoesNotWait(t *testing.T) {
+	run(t, func(s *scenario) {
+		block := s.open("").Hold("lock /a closing")
+		block.Send("check").Expect("error LockLost")
+		s.requireStaysHeld("/a")
+		block.ReleaseLost()
+		s.awaitUnused("/")
+	})
+}
+
+// The outage outlasts the TTL, but the server does not count the time during which it has no leader.
+func TestOutageLeavesOpenBlocksHeld(t *testing.T) {
+	testenv.Slow(t, "outlasts two TTLs")
+	run(t, func(s *scenario) {
+		c, node := s.open("ttl=10"), s.cluster.Nodes[0]
+		blocks := []*Call{c.Hold("lock /open/a")}
+		if s.language.Name != "go" {
+			blocks = append(blocks, c.Hold("adopt secret=%s", c.Do("lease /open/lease ttl=600")))
+		}
+		bare := c.Hold("acquire /bare")
+		node.Kill(s.T)
+		time.Sleep(12 * time.Second)
+		node.Start(s.T)
+		s.cluster.WaitLeader(s.T)
+		time.Sleep(14 * time.Second)
+		require.Len(s, s.holders("/open"), len(blocks), "a block was released prematurely")
+		s.awaitUnused("/bare")
+		c.Hold("lock /later").Release()
+		for _, call := range append(blocks, bare) {
+			call.Lost()
+			call.ReleaseLost()
+		}
+		s.awaitUnused("/")
+	})
+}
+
 func TestRevocationWaitsForTheWork(t *testing.T) {
 	run(t, func(s *scenario) {
 		holder := s.open("").Hold("lock /a")
@@ -44,21 +106,40 @@ func TestRevocationWaitsForTheWork(t *testing.T) {
 	})
 }
 
-func TestStuckWorkLosesItsLockAfterTheMargin(t *testing.T) {
-	testenv.Slow(t, "outlasts two margins")
+func TestRevocationOfStuckWorkEndsAfterTheMargin(t *testing.T) {
+	testenv.Slow(t, "outlasts several margins")
 	run(t, func(s *scenario) {
-		c := s.open("ttl=10")
-		for _, interrupt := range []func(*Call){
-			func(holder *Call) { s.revoke("/a", holder) },
-			func(*Call) { c.Start("close") },
-		} {
-			holder := c.Hold("lock /a")
+		net := s.newNetwork()
+		c := s.open("ttl=15", net.env...)
+		healthy, lost, closed := c.Hold("lock /healthy"), c.Hold("lock /lost"), c.Hold("lock /closed")
+		revoke := func(path string, holder *Call) {
+			s.requireStaysHeld(path)
 			began := time.Now()
-			interrupt(holder)
-			s.awaitUnused("/a")
-			require.Greater(s, time.Since(began), 3900*time.Millisecond, "released prematurely")
+			s.revoke(path, holder)
+			s.awaitUnused(path)
+			require.Greater(s, time.Since(began), 5800*time.Millisecond, "%s was released prematurely", path)
 			holder.ReleaseLost()
 		}
+		revoke("/healthy", healthy)
+		net.partition()
+		lost.Lost()
+		net.heal()
+		revoke("/lost", lost)
+		c.Do("close")
+		revoke("/closed", closed)
+	})
+}
+
+func TestBlockedEventLoopDoesNotDelayRevocation(t *testing.T) {
+	testenv.Slow(t, "outlasts a margin")
+	run(t, func(s *scenario) {
+		c := s.open("ttl=10")
+		holder := c.Hold("lock /a")
+		c.Start("stall time=600")
+		s.requireStaysHeld("/a")
+		s.revoke("/a", holder)
+		s.requireStaysHeld("/a")
+		s.awaitUnused("/a")
 	})
 }
 

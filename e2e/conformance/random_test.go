@@ -3,6 +3,7 @@
 package conformance
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -127,7 +128,8 @@ type program struct {
 // section is the critical section of a step.
 type section struct {
 	step
-	call *Call
+	call  *Call
+	token client.Token
 	// outer is the enclosing critical section with the same lock owner, if any.
 	outer  *section
 	faulty bool
@@ -142,7 +144,11 @@ func (s *section) nestedIn(other *section) bool {
 func (p *program) run(root string, workers []worker) {
 	defer p.healthy.PrintOnFailure(p.T)
 	defer p.faulty.PrintOnFailure(p.T)
-	var running sync.WaitGroup
+	ctx, stop := context.WithCancel(p.Context())
+	var running, watching sync.WaitGroup
+	defer watching.Wait()
+	defer stop()
+	watching.Go(func() { p.checkReleases(ctx, root) })
 	for _, w := range workers {
 		running.Go(func() {
 			for _, s := range w.steps {
@@ -169,15 +175,14 @@ func (p *program) runStep(step step, parent *section, faulty bool) {
 		defer time.AfterFunc(s.cancelAfter, func() { s.call.Send("cancel") }).Stop()
 	}
 	event := s.call.Next()
-	var token client.Token
-	if _, err := fmt.Sscanf(event, "held %d", &token); err != nil {
+	if _, err := fmt.Sscanf(event, "held %d", &s.token); err != nil {
 		assert.Regexp(p, p.allowedErrors(s), event, s.call.request)
 		return
 	}
 	p.enter(s)
 	if s.revoke {
 		s.revoked.mark()
-		_, _ = admin.New(p.observer).Revoke(p.Context(), s.paths[0], token) // the grant may be lost already
+		_, _ = admin.New(p.observer).Revoke(p.Context(), s.paths[0], s.token) // the grant may be lost already
 	}
 	var children sync.WaitGroup
 	defer children.Wait()
@@ -195,6 +200,22 @@ func (p *program) runStep(step step, parent *section, faulty bool) {
 		children.Wait()
 	}
 	p.leave(s)
+}
+
+// checkReleases fails the test if a client gives up the lock of an open block that was not revoked.
+func (p *program) checkReleases(ctx context.Context, root string) {
+	for e, err := range p.observer.Watch(ctx, root) {
+		if err != nil || e.Kind != client.EventGrantEnded || e.Reason != client.EndReleased && e.Reason != client.EndSessionEnded {
+			continue
+		}
+		p.mu.Lock()
+		for s := range p.inside {
+			if s.op == "lock" && s.token == e.Token && !s.revoked.olderThan(0) {
+				p.Errorf("overlap: the client released %q while its block was open", s.call.request)
+			}
+		}
+		p.mu.Unlock()
+	}
 }
 
 // interrupted reports whether a fault or revocation affected the critical section at least d ago.

@@ -232,6 +232,9 @@ type heldLocks interface {
 // hold runs the critical section until a `release` request arrives. It reports a lost lock but keeps running.
 func (c *call) hold(ctx context.Context, h heldLocks, token, floor client.Token) {
 	c.held, c.workCtx = h, ctx
+	if c.has("closing") {
+		_ = c.opener.client.Close() // always returns nil
+	}
 	c.emit("held", uint64(token), uint64(floor))
 	// A `cancel` request also cancels ctx, but does not mean that the lock was lost.
 	for _, signal := range []context.Context{ctx, h.Context()} {
