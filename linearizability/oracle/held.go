@@ -11,7 +11,8 @@ import (
 // Held checks that clients do not abandon sessions or grants early. On the client's clock, a session and its
 // grants are valid for TTL - grace after the last acknowledged heartbeat was sent. A grant with a hold limit is
 // valid for (1-2r) times its remaining time, measured from when the request was sent, where r is the clock drift
-// bound. Only a log entry, the application or a forward clock jump can shorten these periods.
+// bound. Only a log entry, the application or a forward clock jump can shorten these periods. A client also waits
+// for the application or the stop margin before it acknowledges a revocation.
 var Held = Oracle{history.OracleRetention, "Clients never abandon a session, grant or wait prematurely.", checkHeld}
 
 func checkHeld(log *history.Log) Assessment {
@@ -70,6 +71,8 @@ type sessionState struct {
 	over bool
 	// minValidity is how long a heartbeat keeps the session valid, according to the service.
 	minValidity time.Duration
+	// stopMargin is how long work may continue after a grant becomes invalid. It equals the grace period.
+	stopMargin time.Duration
 	// changed is when the session's grants last changed.
 	changed time.Duration
 	// bound is when a client last asked to bind the session to another connection; 0 means never.
@@ -113,7 +116,7 @@ func (k *validityTracker) line(l history.Line) {
 		case history.CommandBindSession:
 			k.life(e.Command.Session).bound = l.At
 		case history.CommandRevocationSeen:
-			k.letGo(l.At, e.Command)
+			k.letGo(l, e)
 		}
 	case history.Response:
 		k.responded(l, e)

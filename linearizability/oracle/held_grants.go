@@ -20,6 +20,8 @@ type keptGrant struct {
 	// revocation is the ID of the latest revocation. letGo is when the client acknowledged it, or 0 if it has not.
 	revocation uint64
 	letGo      time.Duration
+	// lastValid is when the application last found the grant valid.
+	lastValid time.Duration
 	// holds lists the hold limit deadlines reported to each client. A client uses whichever is earliest on its clock, which may jump
 	// between responses.
 	holds map[string][]keptHold
@@ -78,7 +80,8 @@ func (k *validityTracker) responded(l history.Line, e history.Response) {
 		kept.holds[e.Client] = append(kept.holds[e.Client], keptHold{v, g.Until})
 	}
 	if r := e.Result; r.Kind == history.ResultOpened {
-		k.life(r.Session).minValidity = r.TTL - r.Grace
+		s := k.life(r.Session)
+		s.minValidity, s.stopMargin = r.TTL-r.Grace, r.Grace
 	}
 	if e.Result.Kind == history.ResultGranted {
 		for _, g := range e.Result.Grants() {
@@ -107,6 +110,9 @@ func (k *validityTracker) onValid(l history.Line, e history.Valid) {
 	s := k.tenants[clientSession{e.Client, e.Session}]
 	g := k.grant(e.Token)
 	worker := e.Worker
+	if e.Held {
+		g.lastValid = l.At
+	}
 	if s == nil || !s.had || g.over != 0 || g.releasing[worker] {
 		return
 	}

@@ -1,17 +1,41 @@
 package oracle
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"lockstep/linearizability/history"
 )
 
 // letGo records a client's acknowledgment of a revocation.
-func (k *validityTracker) letGo(at time.Duration, c history.Command) {
+func (k *validityTracker) letGo(l history.Line, e history.Request) {
 	for _, g := range k.grants {
-		if g.session == c.Session && g.revocation == c.Number && g.letGo == 0 {
-			g.letGo = at
+		if g.session == e.Command.Session && g.revocation == e.Command.Number && g.letGo == 0 {
+			g.letGo = l.At
+			k.checkStopMargin(l, e.Client, g)
 		}
+	}
+}
+
+// checkStopMargin checks a revocation that the client acknowledges before the application has released
+// the grant. The application may still be working, so a full stop margin must have elapsed.
+func (k *validityTracker) checkStopMargin(l history.Line, client string, g *keptGrant) {
+	s := k.tenants[clientSession{client, g.session}]
+	if s == nil || !s.had || len(g.had) == 0 || len(g.releasing) > 0 {
+		return
+	}
+	start := g.lastValid
+	_, left := k.surely(client, s.grants, l.At)
+	hasLapsed := left <= k.lag || s.lapsed > slices.Min(slices.Collect(maps.Values(g.had)))
+	if !g.timed && !hasLapsed { // otherwise an earlier loss may have started the margin
+		start = max(start, g.revoked)
+	}
+	k.checked()
+	margin := k.life(g.session).stopMargin
+	if waited := l.At - start; time.Duration(float64(waited)*k.rate) < margin-k.lag {
+		k.broke([]uint64{l.Seq}, "%s: %s acknowledged a revocation after %v, but its work may run for the stop margin of %v",
+			g.path, client, waited, margin)
 	}
 }
 

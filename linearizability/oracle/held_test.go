@@ -77,6 +77,7 @@ func TestHeldAcceptsValidHistory(t *testing.T) {
 			p.rejectedAsRevoked(g)
 		},
 		"the loss of a grant that is revoked before its owner hears of it": func(_ *run, p *testClient, g history.Grant) {
+			p.call(history.Call{Operation: history.OpRelease, Session: p.session, Path: g.Path, Token: g.Token})
 			p.letsGo(g)
 			p.pass(time.Second)
 			op := p.call(history.Call{Operation: history.OpAcquire, Session: p.session, Owner: g.Owner, Path: g.Path, Wait: -1})
@@ -204,10 +205,16 @@ func TestHeldCatches(t *testing.T) {
 		}, "considers token 1 valid for 0s"},
 		"a rejection of who has let go of what is revoked": {nil, func(_ *run, p *testClient, g history.Grant) {
 			p.commit(p.request(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))
+			p.pass(grace)
 			p.ask(p.request(history.Command{Kind: history.CommandRevocationSeen, Number: 1}))
 			p.pass(10 * time.Millisecond)
 			p.rejectedAsRevoked(g)
 		}, "had already released"},
+		"a revocation that is acknowledged within the stop margin": {nil, func(_ *run, p *testClient, g history.Grant) {
+			p.commit(p.request(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))
+			p.pass(grace - 500*time.Millisecond)
+			p.ask(p.request(history.Command{Kind: history.CommandRevocationSeen, Number: 1}))
+		}, "its work may run for the stop margin"},
 		"a wait that is given up early": {nil, func(_ *run, p *testClient, _ history.Grant) {
 			op := p.call(history.Call{Operation: history.OpAcquire, Session: p.session, Path: "/q", Wait: 3 * time.Second})
 			p.pass(time.Second)
