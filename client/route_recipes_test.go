@@ -37,7 +37,7 @@ func TestRouting_RecipesFollowMoves(t *testing.T) {
 		require.NoError(t, gate.Close(ctx, c))
 		opened := inBackground(ctx, func(ctx context.Context) error { return gate.Wait(ctx, c) })
 		inBackground(ctx, func(ctx context.Context) error {
-			return election.Run(ctx, c, "/orders/leader", func(ctx context.Context) error { <-ctx.Done(); return nil })
+			return election.Run(ctx, c, "/orders/leader", func(ctx context.Context, _ *client.Grant) error { <-ctx.Done(); return nil })
 		})
 		require.NoError(t, errOf(members.Join(ctx, c, "/orders/group", "m", []byte("v"))))
 		meet := func(ctx context.Context) error {

@@ -14,13 +14,18 @@ import (
 // It also retries requests rejected by the namespace's deadlock scheme. lead may therefore be called
 // many times, but never concurrently.
 //
-// The context passed to lead is canceled when leadership is lost. lead must then return, and its
-// result is ignored. If lead returns while still the leader, Run resigns and returns its result. Run
-// also returns when ctx is done, with the context's cause, or on a permanent error such as
-// [client.ErrInvalid] or [client.ErrNotPermitted].
+// lead receives the term's grant, whose fencing token it should send with every write. Its context is
+// canceled when leadership is lost. lead must then return, and its result is ignored. As with
+// [client.Client.Do], the client keeps the lock until it does.
+//
+// If lead returns while still the leader, Run resigns and returns its result. Run also returns when ctx
+// is done, with the context's cause, or on a permanent error such as [client.ErrInvalid] or
+// [client.ErrNotPermitted].
 //
 // The leader's proclamation is "HOST PID". The options apply to the underlying lock, as in [New].
-func Run(ctx context.Context, c *client.Client, path string, lead func(ctx context.Context) error, options ...client.LockOption) error {
+func Run(
+	ctx context.Context, c *client.Client, path string, lead func(context.Context, *client.Grant) error, options ...client.LockOption,
+) error {
 	host, err := os.Hostname()
 	if err != nil {
 		host = "unknown"
@@ -28,18 +33,19 @@ func Run(ctx context.Context, c *client.Client, path string, lead func(ctx conte
 	name := fmt.Appendf(nil, "%s %d", host, os.Getpid())
 	owner := c.NewOwner()
 	for tries := 0; ctx.Err() == nil; tries++ {
-		grant, err := c.Acquire(ctx, path, append([]client.LockOption{client.WithOwner(owner)}, options...)...)
+		var led bool
+		var result error
+		err := c.Do(ctx, path, func(_ context.Context, grant *client.Grant) error {
+			tries = 0
+			led, result = term(ctx, grant, name, lead)
+			return result
+		}, append([]client.LockOption{client.WithOwner(owner)}, options...)...)
+		if led {
+			return result
+		}
 		rejected := errors.Is(err, client.ReasonDeadlock)
 		if !rejected { // after a deadlock, keep the owner's age so that it eventually wins
 			owner = c.NewOwner()
-		}
-		if err == nil {
-			tries = 0
-			var led bool
-			led, err = term(ctx, grant, name, lead)
-			if led {
-				return err
-			}
 		}
 		if err != nil && !rejected && !client.Retryable(err) && !errors.Is(err, client.ReasonNotHeld) && ctx.Err() == nil {
 			return err
@@ -49,10 +55,10 @@ func Run(ctx context.Context, c *client.Client, path string, lead func(ctx conte
 	return context.Cause(ctx)
 }
 
-// term runs lead for one term. It reports led as false if leadership was lost.
-func term(ctx context.Context, grant *client.Grant, name []byte, lead func(context.Context) error) (led bool, err error) {
+// term runs lead for one term. It reports led as false if leadership was lost. It does not use the context
+// of Do, which would make every lock that the leader acquires subject to the rules for nested calls.
+func term(ctx context.Context, grant *client.Grant, name []byte, lead func(context.Context, *client.Grant) error) (led bool, err error) {
 	t := &Term{grant}
-	defer t.Resign(context.WithoutCancel(ctx)) //nolint:errcheck // the grant ends with its session at the latest
 	if err := t.Proclaim(ctx, name); err != nil {
 		return false, err
 	}
@@ -60,7 +66,7 @@ func term(ctx context.Context, grant *client.Grant, name []byte, lead func(conte
 	defer cancel(nil)
 	held := grant.Context()
 	defer context.AfterFunc(held, func() { cancel(context.Cause(held)) })()
-	err = lead(leading)
+	err = lead(leading, grant)
 	if leading.Err() != nil || !grant.Held() {
 		return false, nil
 	}

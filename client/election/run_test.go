@@ -29,7 +29,7 @@ func TestRunSurvivesSessionLoss(t *testing.T) {
 		terms := 0
 		result := make(chan error, 1)
 		go func() {
-			result <- election.Run(t.Context(), one, role, func(ctx context.Context) error {
+			result <- election.Run(t.Context(), one, role, func(ctx context.Context, _ *client.Grant) error {
 				terms++
 				began <- terms
 				if terms == 2 {
@@ -45,7 +45,7 @@ func TestRunSurvivesSessionLoss(t *testing.T) {
 		}
 		resign := make(chan struct{})
 		go func() {
-			assert.NoError(t, election.Run(t.Context(), other, role, func(ctx context.Context) error {
+			assert.NoError(t, election.Run(t.Context(), other, role, func(ctx context.Context, _ *client.Grant) error {
 				began <- 10
 				<-resign
 				return ctx.Err()
@@ -66,7 +66,7 @@ func TestRunEnds(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		cl, _ := c.Connect(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		err := election.Run(ctx, cl, role, func(ctx context.Context) error {
+		err := election.Run(ctx, cl, role, func(ctx context.Context, _ *client.Grant) error {
 			cancel()
 			<-ctx.Done()
 			return nil
@@ -88,7 +88,7 @@ func TestRunCampaignsWithoutQueuing(t *testing.T) {
 				require.NoError(t, admin.New(one).SetRules(t.Context(), "/elections", admin.RuleDeadlocks(scheme)))
 				began, resign, results := make(chan string, 10), make(chan struct{}), make(chan error, 2)
 				run := func(name string, c *client.Client) {
-					results <- election.Run(t.Context(), c, role, func(ctx context.Context) error {
+					results <- election.Run(t.Context(), c, role, func(ctx context.Context, _ *client.Grant) error {
 						began <- name
 						<-resign
 						return ctx.Err()

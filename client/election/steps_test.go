@@ -18,7 +18,7 @@ func TestOneLeaderAtEachStep(t *testing.T) {
 		var latest atomic.Pointer[context.Context]
 		var terms atomic.Int32
 		campaign := func(ctx context.Context, c *client.Client, work func() bool) error {
-			return election.Run(ctx, c, role, func(ctx context.Context) error {
+			return election.Run(ctx, c, role, func(ctx context.Context, _ *client.Grant) error {
 				if before := latest.Swap(&ctx); before != nil {
 					assert.Error(t, (*before).Err(), "two processes lead")
 				}
