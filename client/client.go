@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lockstep/api/routes"
@@ -18,9 +19,10 @@ import (
 type Client struct {
 	backendHandle
 
-	home    *Cluster
-	router  *router
-	closing sync.Once
+	home     *Cluster
+	router   *router
+	closing  sync.Once
+	isClosed atomic.Bool
 }
 
 // New is like [Open], but uses the network, clocks and random source in deps. It does not open sockets
@@ -80,13 +82,25 @@ func (c *Client) awaitFirst(ctx context.Context) error {
 
 // Close invalidates all grants and closes the client's connections. It always returns nil.
 //
-// Grants from Acquire and Do become invalid immediately, but their locks remain held until they are
-// released or the stop margin (4s by default) elapses. Close only waits for work that it can signal to
-// stop: Do functions, election terms, and grants whose Context method was called. Other grants are
-// released in the background (see Deps.Closed), or expire with the session if the process exits first.
-// Explicit sessions that are still open expire after their TTL.
+// A running Do function keeps its lock until it returns. Grants from Acquire stay held until they are
+// released or the stop margin (4s by default) elapses. Close waits at most that margin, and only for
+// work that it can signal to stop: Do functions, election terms, and grants whose Context method was
+// called. If it is called from a Do function, it does not wait for any work.
+//
+// The remaining locks are released in the background (see Deps.Closed), or expire with their session if
+// the process exits first. Explicit sessions without a running Do function expire after their TTL.
 func (c *Client) Close() error {
-	c.closing.Do(c.router.close)
+	isAwaited, wasClosed := (*Grant).hasSignaledWork, c.isClosed.Swap(true)
+	switch {
+	case isInsideDo():
+		if wasClosed {
+			return nil // the earlier call may be waiting for the caller
+		}
+		isAwaited = func(*Grant) bool { return false }
+	case c.home.deps.Closed == nil:
+		isAwaited = (*Grant).hasWork
+	}
+	c.closing.Do(func() { c.router.close(isAwaited) })
 	return nil
 }
 

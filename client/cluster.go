@@ -124,30 +124,40 @@ func (c *Cluster) start() {
 }
 
 func (c *Cluster) close() {
-	c.finishClose(c.beginClose())
+	c.finishClose(c.beginClose((*Grant).hasWork))
 	c.releaseDeps()
 }
 
-// beginClose ends all calls, watches and sessions. If the default session must keep its locks for
-// the rest of the stop margin, beginClose leaves it connected and returns it.
-func (c *Cluster) beginClose() (draining *Session) {
-	draining = c.defaultSession.end(c)
+// beginClose invalidates all grants, waits up to the stop margin for the matching ones, and ends all
+// calls and watches. It returns the sessions that stay connected because they still have locks.
+func (c *Cluster) beginClose(isAwaited func(*Grant) bool) (draining []*Session) {
+	c.defaultSession.close(c)
+	for _, s := range c.closeSessions() {
+		s.awaitClose(isAwaited)
+	}
 	c.stop(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	for _, l := range c.links {
-		for _, s := range l.close() {
-			if s != draining {
-				s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+		l.close()
+	}
+	return c.closeSessions() // includes any that were opened during the wait
+}
+
+// closeSessions starts closing all sessions, and returns those that are still connected.
+func (c *Cluster) closeSessions() (draining []*Session) {
+	for _, l := range c.links {
+		for _, s := range l.listSessions() {
+			if s.beginClose() {
+				draining = append(draining, s)
 			}
 		}
 	}
 	return draining
 }
 
-// finishClose ends the session that beginClose returned, if any, and disconnects.
-func (c *Cluster) finishClose(draining *Session) {
-	if draining != nil {
-		draining.endAfterWork()
-		draining.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+// finishClose waits for the sessions that beginClose returned, and disconnects.
+func (c *Cluster) finishClose(draining []*Session) {
+	for _, s := range draining {
+		<-s.ctx.Done()
 	}
 	c.stopLinks(context.Cause(c.ctx))
 	c.running.Wait()

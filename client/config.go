@@ -149,8 +149,8 @@ type Deps struct {
 	// Logger receives diagnostic messages. If nil, logging is disabled.
 	Logger *slog.Logger
 	// Closed, if not nil, is called once when a closed client has finished using the other dependencies.
-	// This can be up to one stop margin after Close returns. If Closed is nil, Close instead blocks
-	// until all background work is done.
+	// This can be after Close returns, because running work keeps its locks. If Closed is nil, Close waits
+	// up to the stop margin for every grant, so that background work only remains if a Do function is stuck.
 	Closed func()
 	// Endpoints, if not nil, returns the current node addresses, or nil if they are unknown. The client
 	// calls it when all known addresses are unreachable, in case the cluster was restored elsewhere.

@@ -149,7 +149,7 @@ func (l *link) seek(n *conn, g searchGoal) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.cluster.mono().Now()
-	if l.closed || l.seeking || l.conn != n || now.Before(l.seekAfter) {
+	if l.ctx.Err() != nil || l.seeking || l.conn != n || now.Before(l.seekAfter) {
 		return
 	}
 	l.seeking, g.heard = true, n.heard

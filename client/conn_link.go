@@ -236,11 +236,9 @@ func (l *link) submit(c *call) {
 	}
 }
 
-// closedForLocked reports whether a call must fail because the client is closed. The default session
-// is exempt so that it can release its locks.
-func (l *link) closedForLocked(c *call) bool {
-	return l.closed && (c.session == nil || !c.session.isDefault)
-}
+// closedForLocked reports whether a call must fail because the client is closed. Calls that keep a
+// draining session connected or release its locks are exempt.
+func (l *link) closedForLocked(c *call) bool { return l.closed && c.session == nil && !c.oneConn }
 
 // failOrphanLocked fails the call if its session has already ended, and reports whether it did.
 func (l *link) failOrphanLocked(c *call) bool {
@@ -342,23 +340,27 @@ func (l *link) olderThan(epoch uint64) []*Session {
 	return old
 }
 
-// close closes the link and returns its sessions, which the caller must end.
-func (l *link) close() []*Session {
+func (l *link) listSessions() []*Session {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Values(l.sessions))
+}
+
+// close ends the link's watches and sessionless calls, and rejects new ones. The caller must end its sessions.
+func (l *link) close() {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
-		return nil
+		return
 	}
 	l.closed = true
 	l.breaker.servedLocked() // close the breaker so that callers see ReasonClosed
 	orphans := l.settleAllLocked(nil)
-	sessions := slices.Collect(maps.Values(l.sessions))
 	l.mu.Unlock()
 	for _, c := range orphans {
 		c.handler.responded(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	}
 	l.watches.close()
-	return sessions
 }
 
 // forget removes the session and returns its calls, marked as settled.

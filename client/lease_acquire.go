@@ -97,7 +97,7 @@ func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptio
 		paths = append(paths, other.Path)
 	}
 	q.path = slices.Min(paths) // route by the first path
-	turn := t.homeCluster().defaultSession.order.join(paths)
+	turn := t.homeCluster().defaultSession.order.join(paths, options.mode == ModeShared && len(r.And) == 0)
 	defer turn.leave()
 	var l *Lease
 	var strays []*Lease

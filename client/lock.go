@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -69,7 +70,8 @@ func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) 
 
 // acquire acquires locks together, and retries while their paths are moving.
 func (s *Session) acquire(ctx context.Context, options lockOptions, locks ...*Lock) ([]*Grant, error) {
-	call, err := beginCall(s.cluster, &s.order, &options, pathsOf(locks)...)
+	isShared := options.mode == ModeShared && !slices.ContainsFunc(locks, func(l *Lock) bool { return l.options.mode != ModeShared })
+	call, err := beginCall(s.cluster, &s.order, &options, isShared, pathsOf(locks)...)
 	if err != nil {
 		return nil, err
 	}
@@ -238,7 +240,8 @@ func (g *Grant) HeldUntil() time.Time { return g.State().HeldUntil }
 
 // Context returns a context that is canceled when the grant is no longer valid. Its cause is an [*Error]
 // matching [ErrLost], with [ReasonRevoked] or [ReasonReleased] where applicable. When it is canceled, stop
-// working and call Release. Otherwise the client releases the lock after the stop margin ([Session.Grace]).
+// working and call Release. Otherwise the client releases a grant from Acquire after the stop margin
+// ([Session.Grace]), and a grant from Do when the function returns.
 //
 // In an explicit session, the cause may instead be [ReasonJeopardy]. If the grant then recovers, call
 // Context again to get a new context.

@@ -225,15 +225,18 @@ func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
 // giveBackLocked releases the grants of an abandoned or partially failed request. The caller is
 // notified once the server confirms the releases.
 func (a *acquire) giveBackLocked() {
-	// A closing session releases its grants when it ends.
-	keeps := a.session.ending && !a.abandoned
+	// The caller of a closing session does not wait for the releases.
+	isClosing := a.session.ending && !a.abandoned
 	a.abandoned, a.disposing = true, 1
 	for i := range a.parts {
 		switch g := a.parts[i].grant; {
 		case g == nil:
-		case keeps || g.detached || !g.held.releasableLocked():
+		case g.detached || !g.held.releasableLocked():
 			a.failure = cmp.Or(a.failure, g.held.endCause, a.session.closedLocked(a.op, a.path))
 			g.detachLocked()
+		case isClosing:
+			a.failure = cmp.Or(a.failure, a.session.closedLocked(a.op, a.path))
+			g.releaseLocked(nil)
 		default:
 			if a.failure != nil {
 				testprobe.Reached(testprobe.ClientGaveBackTheOthers)

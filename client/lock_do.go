@@ -5,14 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
+	"strings"
 
 	"lockstep/api/lockpath"
 )
 
 // Do acquires the lock, calls fn, and releases the lock, even if fn panics or ctx is canceled. The
 // context passed to fn is canceled when ctx is done or the grant becomes invalid (see
-// [Grant.Context]). Concurrent calls exclude each other. See [Client.Do] for nested calls.
+// [Grant.Context]). Concurrent calls exclude each other. See [Client.Do] for nested calls, and for
+// how long the lock is kept after a loss.
 //
 // If Acquire fails, Do returns its error without calling fn. Otherwise Do returns the error from fn,
 // joined with any release error. If the lock was lost or in jeopardy while fn was running, the error
@@ -59,6 +62,19 @@ func (g *Grant) finish(ctx context.Context) error {
 
 func (g *Grants) finish(ctx context.Context) error {
 	return g.each(func(one *Grant) error { return one.finish(ctx) })
+}
+
+// isInsideDo reports whether the calling goroutine is running a Do function. It only lets Close and End
+// skip a wait that would time out, so safety does not depend on it.
+func isInsideDo() bool {
+	const maxFrames = 1024
+	callers := make([]uintptr, maxFrames)
+	for frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers)]); ; {
+		f, more := frames.Next()
+		if isDo := strings.HasPrefix(f.Function, "lockstep/client.runHolding["); isDo || !more {
+			return isDo
+		}
+	}
 }
 
 // runHolding runs fn while g is held, and then releases g.

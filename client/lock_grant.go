@@ -31,7 +31,7 @@ type held struct {
 	// endsOnJeopardy is set if the grant is permanently lost as soon as it becomes invalid. Otherwise it
 	// enters jeopardy and may recover.
 	endsOnJeopardy bool
-	// margin is the stop margin timer. It starts when the grant is lost.
+	// margin is the stop margin timer. It starts when the grant is lost, and again when it is revoked.
 	margin clockwork.Timer
 	// extensions counts pending Extend requests.
 	extensions int

@@ -39,7 +39,7 @@ func (h *held) checkLocked(now validity.Reading) error {
 	switch {
 	case s.ending:
 		why.Detail, why.Reason = "the session is closing", ReasonReleased
-		if s.isDefault {
+		if s.isDefault || s.isClientClosed {
 			why.Reason = ReasonClosed
 			h.endCause = why // so that Release reports the loss, too
 		}
@@ -88,16 +88,26 @@ func (h *held) endValidityLocked(why error) {
 			(*cancel)(h.endCause)
 		}
 	}
-	s := h.session
-	s.wakeLocked()
+	h.session.wakeLocked()
+	h.startMarginLocked(h.session.Grace())
+}
+
+// startMarginLocked starts the timer that gives up an invalid grant, unless it has already started.
+func (h *held) startMarginLocked(margin time.Duration) {
+	s, wasRevoked := h.session, h.revoked
 	if len(h.handles) == 0 || h.margin != nil || errors.Is(s.cause, ReasonClosed) {
 		return
 	}
-	margin := s.Grace()
 	if !h.revoked {
 		margin += h.handles[0].lock.options.delay // the server applies no lock delay after a release
 	}
-	h.margin = s.cluster.mono().AfterFunc(margin, h.endMargin)
+	h.margin = s.cluster.mono().AfterFunc(margin, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if h.revoked == wasRevoked { // otherwise the revocation has replaced this timer
+			h.endMarginLocked()
+		}
+	})
 }
 
 // grantLostError is a context cause that records which grant interrupted a wait. Checking the grants
@@ -159,16 +169,14 @@ func (g *Grant) cancelOnLoss(cancel context.CancelCauseFunc) (stop func()) {
 	}
 }
 
-// endMargin gives up a lost grant that the application has not released within its stop margin.
-func (h *held) endMargin() {
-	h.session.mu.Lock()
-	defer h.session.mu.Unlock()
+// endMarginLocked gives up the acquisitions that the application has not released within the stop margin.
+func (h *held) endMarginLocked() {
 	for _, g := range slices.Clone(h.handles) {
-		// If endsOnJeopardy is not set, the server is already ending the grant, so no release is needed.
-		// Persistent grants must remain held.
-		if h.endsOnJeopardy && h.releasableLocked() && !g.lock.options.persistent {
+		switch {
+		case g.scoped && !h.revoked: // Do releases it
+		case (h.endsOnJeopardy || h.session.ending) && h.releasableLocked() && !g.lock.options.persistent:
 			g.releaseLocked(nil)
-		} else {
+		default: // the server is ending the grant, or it is persistent and must remain held
 			g.detachLocked()
 		}
 	}

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -75,13 +76,19 @@ func TestUnrequestedReleaseWaitsForTheWork(t *testing.T) {
 					case "close":
 						require.NoError(t, cl.Close())
 					case "session end":
-						require.NoError(t, g.Session().End(t.Context()))
+						err := g.Session().End(t.Context())
+						require.Equal(t, work > stopMargin, errors.Is(err, client.ErrOutcomeUnknown), err)
 					default:
 						_, err := admin.InSession(other).Revoke(t.Context(), "/a", g.Token())
 						require.NoError(t, err)
 					}
+					assert.Less(t, mono.Since(began), stopMargin+time.Second, "the call's wait is bounded")
 					acquire(t, other, "/a")
-					assert.InDelta(t, min(work, stopMargin).Seconds(), mono.Since(began).Seconds(), 0.5)
+					held := work
+					if cause == "revocation" {
+						held = min(work, stopMargin)
+					}
+					assert.InDelta(t, held.Seconds(), mono.Since(began).Seconds(), 0.5)
 					require.ErrorIs(t, <-done, client.ErrLost)
 				})
 			})
@@ -206,28 +213,124 @@ func TestNestedUpgradeEndsWithAnEnclosingGrant(t *testing.T) {
 	})
 }
 
-func TestLockDelayProtectsWorkThatOutlastsItsSession(t *testing.T) {
-	for _, explicit := range []bool{false, true} {
-		withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
-			other := c.Session(t)
-			var holder client.Holder = cl
-			if explicit {
-				holder = session(t, cl)
-			}
-			require.ErrorIs(t, holder.Do(t.Context(), "/a", func(_ context.Context, g *client.Grant) error {
-				if explicit {
-					assert.ErrorIs(t, g.Session().End(t.Context()), client.ErrOutcomeUnknown)
-				} else {
-					assert.NoError(t, cl.Close())
+func TestLockDelayExtendsTheMarginOfAClosedGrant(t *testing.T) {
+	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+		const delay = 30 * time.Second
+		other := c.Session(t)
+		require.NoError(t, errOf(cl.Acquire(t.Context(), "/delayed", client.WithLockDelay(delay))))
+		require.NoError(t, errOf(cl.Acquire(t.Context(), "/plain")))
+		began := mono.Now()
+		require.NoError(t, cl.Close())
+		acquire(t, other, "/plain")
+		assert.InDelta(t, stopMargin.Seconds(), mono.Since(began).Seconds(), 0.5)
+		acquire(t, other, "/delayed")
+		assert.InDelta(t, (stopMargin + delay).Seconds(), mono.Since(began).Seconds(), 0.5)
+		mono.Sleep(time.Second)
+	})
+}
+
+// forEachInterruption runs test inside a Do function on /a whose grant has just become invalid. It then
+// checks that the lock is released when the function returns.
+func forEachInterruption(t *testing.T, test func(t *testing.T, c *clienttest.Cluster, g *client.Grant)) {
+	t.Helper()
+	for _, cause := range []string{"outage", "close", "close of an explicit session", "session end"} {
+		t.Run(cause, func(t *testing.T) {
+			withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func()) {
+				var holder client.Holder = cl
+				if cause == "session end" || cause == "close of an explicit session" {
+					holder = session(t, cl)
 				}
-				_, err := other.Acquire(t.Context(), "/a", client.WithWait(30*time.Second))
-				require.ErrorIs(t, err, client.ErrTimeout)
-				assert.Equal(t, client.StateExpired, g.Session().State())
-				acquire(t, other, "/a", client.WithWait(time.Minute))
-				return nil
-			}, client.WithLockDelay(30*time.Second)), client.ErrLost)
+				require.ErrorIs(t, holder.Do(t.Context(), "/a", func(ctx context.Context, g *client.Grant) error {
+					began := mono.Now()
+					switch cause {
+					case "outage":
+						cut()
+					case "session end":
+						require.ErrorIs(t, g.Session().End(t.Context()), client.ErrOutcomeUnknown)
+					default:
+						require.NoError(t, cl.Close())
+					}
+					require.Less(t, mono.Since(began), time.Second, "the call waited for its caller")
+					<-ctx.Done()
+					c.Net().HealAll()
+					test(t, c, g)
+					return nil
+				}), client.ErrLost)
+				acquire(t, c.Session(t), "/a", client.WithWait(time.Second))
+				mono.Sleep(time.Second)
+			})
 		})
 	}
+}
+
+func TestDoKeepsItsLockUntilItReturns(t *testing.T) {
+	forEachInterruption(t, func(t *testing.T, c *clienttest.Cluster, _ *client.Grant) {
+		t.Helper()
+		other := c.Session(t)
+		mono.Sleep(2 * stopMargin)
+		c.Isolate(c.Leader()) // the session must find the next leader
+		require.ErrorIs(t, errOf(other.Acquire(t.Context(), "/a", client.WithWait(time.Minute))), client.ErrTimeout)
+		c.Net().HealAll()
+	})
+}
+
+func TestRevocationEndsAnInterruptedDoAfterTheMargin(t *testing.T) {
+	forEachInterruption(t, func(t *testing.T, c *clienttest.Cluster, g *client.Grant) {
+		t.Helper()
+		other := c.Session(t)
+		mono.Sleep(time.Minute)
+		began := mono.Now()
+		require.NoError(t, errOf(admin.InSession(other).Revoke(t.Context(), "/a", g.Token())))
+		require.NoError(t, other.Do(t.Context(), "/a", nothing, client.WithWait(time.Minute)))
+		assert.InDelta(t, stopMargin.Seconds(), mono.Since(began).Seconds(), 0.5)
+	})
+}
+
+func TestClosedClientKeepsOnlyTheLocksOfRunningWork(t *testing.T) {
+	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+		ctx, other := t.Context(), c.Session(t)
+		awaited, waiting := acquire(t, other, "/awaited"), make(chan error, 1)
+		go func() { waiting <- cl.Do(ctx, "/awaited", nothing) }()
+		require.NoError(t, errOf(cl.Acquire(ctx, "/bare")))
+		require.ErrorIs(t, cl.Do(ctx, "/a", func(context.Context, *client.Grant) error {
+			mono.Sleep(time.Second)
+			require.NoError(t, cl.Close())
+			require.ErrorIs(t, <-waiting, client.ReasonClosed)
+			require.NoError(t, awaited.Release(ctx))
+			acquire(t, other, "/awaited", client.WithWait(time.Second))
+			acquire(t, other, "/bare", client.WithWait(stopMargin+time.Second))
+			return nil
+		}), client.ErrLost)
+		mono.Sleep(time.Second)
+	})
+}
+
+func TestSecondCloseDoesNotWaitForItsCaller(t *testing.T) {
+	withCut(t, func(t *testing.T, _ *clienttest.Cluster, cl *client.Client, _ func()) {
+		began := mono.Now()
+		require.ErrorIs(t, cl.Do(t.Context(), "/a", func(ctx context.Context, _ *client.Grant) error {
+			go cl.Close()
+			<-ctx.Done()
+			return cl.Close()
+		}), client.ErrLost)
+		require.NoError(t, cl.Close())
+		assert.Less(t, mono.Since(began), stopMargin)
+	})
+}
+
+func TestElectionRunKeepsItsLockUntilTheLeaderReturns(t *testing.T) {
+	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+		other := c.Session(t)
+		require.ErrorIs(t, election.Run(t.Context(), cl, "/leader", func(ctx context.Context, g *client.Grant) error {
+			leader, err := election.Current(ctx, cl, "/leader")
+			require.NoError(t, err)
+			assert.Equal(t, leader.Token, g.Token())
+			require.NoError(t, cl.Close())
+			require.ErrorIs(t, errOf(other.Acquire(t.Context(), "/leader", client.WithWait(time.Minute))), client.ErrTimeout)
+			return nil
+		}), client.ReasonClosed)
+		mono.Sleep(time.Second)
+	})
 }
 
 func TestDowngradeRespectsAReentryInFlight(t *testing.T) {

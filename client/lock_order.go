@@ -11,6 +11,7 @@ import (
 
 // sendOrder makes requests for a path reach the server's queue in call order. Retries can reorder
 // requests that are in flight together, so each is sent once the previous one is queued or done.
+// Consecutive shared requests do not wait for each other.
 type sendOrder struct {
 	// mu may be acquired while Session.mu is held.
 	mu    sync.Mutex
@@ -21,7 +22,9 @@ type sendOrder struct {
 // line holds the calls for one path that have not yet reached the server's queue.
 type line struct {
 	// turns holds the calls in arrival order. It is never empty.
-	turns []*turn
+	turns turnList
+	// writers holds those of the calls that are not shared.
+	writers turnList
 	// responses is the number of responses received for this path. It is used to detect a stall.
 	responses uint64
 	// contended is set if the server queued the most recent request for this path.
@@ -35,26 +38,54 @@ type turn struct {
 	order  *sendOrder
 	number uint64
 	paths  []string
+	// isShared is set if the call requests all of its locks in shared mode.
+	isShared bool
 	// nested is set if the call's owner may hold other locks.
 	nested bool
-	// wake is signaled when the turn reaches the front of a line. It is nil until the call has to wait.
+	// wake is signaled when the turn is no longer blocked in a line. It is nil until the call has to wait.
 	wake chan struct{}
 }
 
-func (o *sendOrder) join(paths []string) *turn {
+func (o *sendOrder) join(paths []string, isShared bool) *turn {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.lines == nil {
 		o.lines = make(map[string]*line)
 	}
 	o.last++
-	t := &turn{order: o, number: o.last, paths: paths}
+	t := &turn{order: o, number: o.last, paths: paths, isShared: isShared}
 	t.insertLocked()
 	return t
 }
 
-func (l *line) search(t *turn) (index int, found bool) {
-	return slices.BinarySearchFunc(l.turns, t, func(a, b *turn) int { return cmp.Compare(a.number, b.number) })
+// turnList is a list of calls in arrival order.
+type turnList []*turn
+
+func (l turnList) search(t *turn) (index int, found bool) {
+	return slices.BinarySearchFunc(l, t, func(a, b *turn) int { return cmp.Compare(a.number, b.number) })
+}
+
+func (l turnList) with(t *turn) turnList {
+	if i, found := l.search(t); !found {
+		return slices.Insert(l, i, t)
+	}
+	return l
+}
+
+func (l turnList) without(t *turn) turnList {
+	if i, found := l.search(t); found {
+		return slices.Delete(l, i, i+1)
+	}
+	return l
+}
+
+// blocks reports whether t must wait for an earlier call.
+func (l *line) blocks(t *turn) bool {
+	conflicting := l.turns
+	if t.isShared {
+		conflicting = l.writers
+	}
+	return len(conflicting) > 0 && conflicting[0].number < t.number
 }
 
 func (t *turn) insertLocked() {
@@ -64,8 +95,9 @@ func (t *turn) insertLocked() {
 			l = new(line)
 			t.order.lines[path] = l
 		}
-		if i, found := l.search(t); !found {
-			l.turns = slices.Insert(l.turns, i, t)
+		l.turns = l.turns.with(t)
+		if !t.isShared {
+			l.writers = l.writers.with(t)
 		}
 	}
 }
@@ -101,16 +133,21 @@ func (t *turn) removeLocked() {
 		if l == nil {
 			continue
 		}
-		if i, found := l.search(t); found {
-			l.turns = slices.Delete(l.turns, i, i+1)
-		}
+		l.turns, l.writers = l.turns.without(t), l.writers.without(t)
 		if len(l.turns) == 0 {
 			delete(t.order.lines, path)
-			continue
 		}
-		select {
-		case l.turns[0].wake <- struct{}{}:
-		default:
+		for _, next := range l.turns {
+			if l.blocks(next) {
+				break
+			}
+			select {
+			case next.wake <- struct{}{}:
+			default:
+			}
+			if t.isShared { // it only blocked writers, which must be first in line
+				break
+			}
 		}
 	}
 }
@@ -121,7 +158,7 @@ func (t *turn) blockedBy() (_ line, blocked bool) {
 	t.order.mu.Lock()
 	defer t.order.mu.Unlock()
 	for _, path := range t.paths {
-		if l := t.order.lines[path]; l != nil && l.turns[0].number < t.number {
+		if l := t.order.lines[path]; l != nil && l.blocks(t) {
 			if t.wake == nil {
 				t.wake = make(chan struct{}, 1)
 			}

@@ -34,3 +34,33 @@ func TestRetriedRequestKeepsItsPlaceInCallOrder(t *testing.T) {
 		assert.Empty(t, c.home.defaultSession.order.lines)
 	})
 }
+
+func TestOnlyConsecutiveSharedCallsAreSentTogether(t *testing.T) {
+	var order sendOrder
+	var turns []*turn
+	for _, mode := range "SSXSSX" {
+		turns = append(turns, order.join([]string{"/a"}, mode == 'S'))
+	}
+	unblocked := func() (indexes []int) {
+		for i, call := range turns {
+			if call == nil {
+				continue
+			}
+			wasWoken := call.wake == nil || len(call.wake) > 0
+			if _, blocked := call.blockedBy(); !blocked && wasWoken {
+				indexes = append(indexes, i)
+			}
+		}
+		return indexes
+	}
+	assert.Equal(t, []int{0, 1}, unblocked())
+	for _, step := range []struct {
+		queued int
+		want   []int
+	}{{1, []int{0}}, {0, []int{2}}, {2, []int{3, 4}}, {3, []int{4}}, {4, []int{5}}, {5, nil}} {
+		turns[step.queued].responded(true /* queued */, nil)
+		turns[step.queued] = nil
+		assert.Equal(t, step.want, unblocked(), "after call %d", step.queued)
+	}
+	assert.Empty(t, order.lines)
+}

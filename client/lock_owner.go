@@ -76,7 +76,7 @@ type lockCall struct {
 
 // beginCall starts an Acquire call. It registers the call as the child of its outer grant, if any, and
 // adds it to order. The caller must then call run.
-func beginCall(c *Cluster, order *sendOrder, o *lockOptions, paths ...string) (*lockCall, error) {
+func beginCall(c *Cluster, order *sendOrder, o *lockOptions, isShared bool, paths ...string) (*lockCall, error) {
 	call := new(lockCall)
 	if len(o.within) == 0 {
 		call.stack = &stack{calls: []*lockCall{call}}
@@ -87,7 +87,7 @@ func beginCall(c *Cluster, order *sendOrder, o *lockOptions, paths ...string) (*
 	if call.reenters(paths[0]) {
 		paths = nil // reentry does not queue
 	}
-	call.turn = order.join(paths)
+	call.turn = order.join(paths, isShared)
 	call.turn.nested = len(o.within) > 0 || o.owner != 0
 	return call, nil
 }

@@ -32,7 +32,7 @@ func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) Loc
 // revokingLocked handles a revocation notice.
 func (h *held) revokingLocked(number uint64) {
 	s := h.session
-	if s.cause != nil || s.ending {
+	if s.cause != nil {
 		return
 	}
 	h.revocation = number
@@ -41,7 +41,7 @@ func (h *held) revokingLocked(number uint64) {
 	}
 	var asked []*Grant
 	for _, g := range h.handles {
-		if h.endCause == nil && g.lock.options.yield.do != nil {
+		if h.endCause == nil && !s.ending && g.lock.options.yield.do != nil {
 			asked = append(asked, g)
 		}
 	}
@@ -82,6 +82,10 @@ func (h *held) yield(asked []*Grant) {
 
 // revokeLocked invalidates a grant that is being revoked.
 func (h *held) revokeLocked() {
+	if !h.revoked && h.margin != nil { // a Do function outlasts the margin of an earlier loss
+		h.margin.Stop()
+		h.margin = nil
+	}
 	h.revoked = true
 	why := &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.by(), Reason: ReasonRevoked}
 	h.endValidityLocked(why)
@@ -95,8 +99,8 @@ func (h *held) confirmRevocationLocked() {
 	if !h.revoked || len(h.handles) > 0 {
 		return
 	}
-	if !s.grants.has(h) || s.cause != nil || s.ending {
-		return // it has ended, or will end with the session
+	if !s.grants.has(h) || s.cause != nil {
+		return // it has already ended
 	}
 	r := s.newRequest("confirm revocation", h.path, func(d decision) {
 		if d.err != nil { // otherwise an event reports the end of the grant

@@ -173,8 +173,8 @@ func WithHold(d time.Duration) LockOption {
 }
 
 // WithLockDelay keeps the lock unavailable for d after its holder is lost, giving in-flight writes
-// time to finish. The delay applies when the session or hold expires, when an operator breaks the
-// lock, and when work is still running after the stop margin of [Client.Close] or [Session.End].
+// time to finish. The delay applies when the session or hold expires and when an operator breaks the
+// lock. It also extends the stop margin of a grant from Acquire that is lost or closed.
 func WithLockDelay(d time.Duration) LockOption {
 	return lockOnlyOption("WithLockDelay", func(o *lockOptions) { o.delay = d })
 }

@@ -205,7 +205,7 @@ func (r *router) goLocked(work func()) {
 }
 
 // close closes all clusters in parallel, so that an unreachable cluster does not delay the others.
-func (r *router) close() {
+func (r *router) close(isAwaited func(*Grant) bool) {
 	clusters := []*Cluster{r.home}
 	r.mu.Lock()
 	r.closed = true
@@ -213,15 +213,15 @@ func (r *router) close() {
 		clusters = append(clusters, r.others[name])
 	}
 	r.mu.Unlock()
-	draining := make([]*Session, len(clusters))
-	inParallel(clusters, func(i int, c *Cluster) { draining[i] = c.beginClose() })
+	draining := make([][]*Session, len(clusters))
+	inParallel(clusters, func(i int, c *Cluster) { draining[i] = c.beginClose(isAwaited) })
 	finish := func() {
 		inParallel(clusters, func(i int, c *Cluster) { c.finishClose(draining[i]) })
 		for _, c := range slices.Backward(clusters) { // the others share the home cluster's dependencies
 			c.releaseDeps()
 		}
 	}
-	if r.home.deps.Closed != nil && slices.ContainsFunc(draining, func(s *Session) bool { return s != nil }) {
+	if len(slices.Concat(draining...)) > 0 {
 		go finish()
 	} else {
 		finish()

@@ -43,6 +43,8 @@ type Session struct {
 	cause error
 	// ending is set once End has been called. The session and its grants are invalid from then on.
 	ending bool
+	// isClientClosed is set once Client.Close has reached the session.
+	isClientClosed bool
 	// stopBy is the time at which a closing session stops waiting for the application to release its grants.
 	stopBy time.Time
 
@@ -81,7 +83,7 @@ func (s *Session) TTL() time.Duration { return s.lifetime.ttl }
 
 // Grace returns the grace period, the final part of the TTL during which the session is invalid but
 // can still recover. It also serves as the stop margin, which is how long the client waits for work to
-// stop before releasing a lost lock.
+// stop before it acknowledges a revocation or releases a lost grant from Acquire.
 func (s *Session) Grace() time.Duration { return s.lifetime.grace }
 
 // State returns [StateAlive] if the session is valid, [StateJeopardy] if it is invalid but may
@@ -282,6 +284,9 @@ func (s *Session) sweep(now time.Time, rejected error) (maxSilence time.Duration
 func (s *Session) closedLocked(op, path string) error {
 	if s.cause != nil {
 		return sessionError(op, path, s.cause)
+	}
+	if s.isClientClosed && !s.isDefault {
+		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Reason: ReasonClosed}
 	}
 	if s.ending {
 		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Detail: "the session is closing"}

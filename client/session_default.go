@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// closeTimeout limits how long Close waits for the server to end the default session.
+// closeTimeout limits how long Close waits for the server to end a session.
 const closeTimeout = time.Second
 
 // defaultSession manages the implicit session used by Acquire, Do and package admin.
@@ -23,6 +23,10 @@ type defaultSession struct {
 
 // Do acquires the lock at path, calls fn, and releases the lock, even if fn panics. The context passed
 // to fn is canceled when ctx is done or the grant becomes invalid (see [Grant.Context]).
+//
+// The client keeps the lock until fn returns, even after a loss or [Client.Close]. Another holder can
+// only start earlier if the session expires, the hold limit is reached, or the lock is revoked and
+// the stop margin elapses.
 //
 // Do is not reentrant, and calls in the same process exclude each other. If fn uses its context to
 // request a conflicting lock (the same path, an ancestor or a descendant) from this client, the
@@ -49,7 +53,8 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 // client logs a warning and the lock remains held.
 //
 // Each call has a separate owner, so calls in the same process exclude each other unless they are
-// nested with [Within]. Calls for the same path are queued in the order they were made.
+// nested with [Within]. Calls for the same path are queued in the order they were made, except
+// that consecutive shared calls are sent together.
 //
 // Acquire and Do use the client's default session, which is opened on first use and replaced if it
 // expires. Acquire returns the same errors as [Lock.Acquire], except that it retries if the session
@@ -62,7 +67,7 @@ func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (
 func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOption) (*Grant, error) {
 	options := lockOptionsOf(opts)
 	home := t.homeCluster()
-	call, err := beginCall(home, &home.defaultSession.order, &options, path)
+	call, err := beginCall(home, &home.defaultSession.order, &options, options.mode == ModeShared, path)
 	if err != nil {
 		return nil, err
 	}
@@ -156,46 +161,16 @@ func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, reject func(
 	return s, nil
 }
 
-// end closes the default session, so that other clients do not have to wait for its TTL. It first
-// cancels the grants' contexts and waits for those grants to be released. If grants without a context
-// are still held, it returns the session instead of closing it, and the caller must call endAfterWork.
-// No new sessions are opened after end.
-func (o *defaultSession) end(c *Cluster) (draining *Session) {
+// close prevents new sessions, and briefly waits for one that is being opened so that Close can end it.
+func (o *defaultSession) close(c *Cluster) {
 	o.closed.Store(true)
 	opening, cancel := c.withTimeout(c.ctx, closeTimeout)
 	defer cancel()
 	select {
 	case o.sem <- struct{}{}:
-	case <-opening.Done(): // a caller is opening the session, and fails when the client stops
-		return nil
+		<-o.sem
+	case <-opening.Done(): // the caller that is opening the session fails when the client stops
 	}
-	s := o.session
-	<-o.sem
-	if s == nil {
-		return nil
-	}
-	s.mu.Lock()
-	s.beginEndLocked()
-	s.awaitWorkLocked(s.hasSignaledWorkLocked)
-	drains := s.cause == nil && s.hasWorkLocked() && !s.hasSignaledWorkLocked()
-	s.mu.Unlock()
-	if drains {
-		return s
-	}
-	s.endAfterWork()
-	return nil
-}
-
-// endAfterWork ends a closing default session once its grants are released or the margin has passed.
-func (s *Session) endAfterWork() {
-	s.mu.Lock()
-	s.awaitWorkLocked(s.hasWorkLocked)
-	f := s.newEndRequest()
-	f.sendLocked()
-	s.mu.Unlock()
-	ctx, cancel := s.cluster.withTimeout(s.link.ctx, closeTimeout)
-	defer cancel()
-	_ = f.await(ctx) // on failure, the session expires after its TTL
 }
 
 // accepts reports whether the session is accepting new requests.
