@@ -46,9 +46,10 @@ export interface Holder {
   readonly granted: Granted;
   /** Resolves when the work has stopped, or its margin has passed. */
   readonly stopped: Promise<void>;
+  hasOpenBlock(): boolean;
   update(state: GrantState): void;
   loss(): Error | undefined;
-  /** Tells the work to stop. Unless it releases the locks, the client does so after the margin. */
+  /** Tells the work to stop. */
   lose(why: string, reason: string): void;
 }
 
@@ -76,7 +77,7 @@ export class Channel {
   readonly #pending = new Map<number, Pending>();
   #lastID = 0;
   #refs = 0;
-  #closed?: Promise<void>;
+  #isClosing = false;
 
   constructor(settings: Settings, logger: Logger) {
     const { port1, port2 } = new MessageChannel();
@@ -115,12 +116,11 @@ export class Channel {
     }
   }
 
-  async #withdraw(id: number, reason: unknown, notBefore?: Promise<unknown>): Promise<void> {
+  async #withdraw(id: number, reason: unknown): Promise<void> {
     const pending = this.#take(id);
     if (!pending) return;
     pending.onWithdraw?.();
     await this.call("release", id).catch(() => {});
-    await notBefore;
     pending.reject(reason);
   }
 
@@ -148,22 +148,28 @@ export class Channel {
     }
   }
 
-  /** Closes the channel. Pending calls are not rejected until `quietUntil` settles. */
-  close(quietUntil?: Promise<unknown>): Promise<void> {
-    this.#closed ??= this.#close(quietUntil);
-    return this.#closed;
-  }
-
-  async #close(quietUntil?: Promise<unknown>): Promise<void> {
+  /** Waits for all holders except `callers`. The channel stays open for those that remain, and the last one closes it. */
+  async close(callers: Holder[] = []): Promise<void> {
     const why = "the client is closed";
+    this.#isClosing = true;
     this.ref(1);
     for (const [id, { method }] of [...this.#pending]) {
-      if (WAITING.includes(method)) void this.#withdraw(id, new errors.ClosedError(why, "closed"), quietUntil);
+      if (WAITING.includes(method)) void this.#withdraw(id, new errors.ClosedError(why, "closed"));
     }
     for (const hold of [...this.holders.values()]) hold.lose(why, "closed");
-    await Promise.all([...this.holders.values()].map((hold) => hold.stopped));
-    await this.call("close", []).catch(() => {});
-    this.end(why);
+    await Promise.all([...this.holders.values()].map((hold) => callers.includes(hold) || hold.stopped));
+    const keep = [...this.holders.keys()];
+    await this.call("close", keep).catch(() => {});
+    this.ref(-1);
+    if (keep.length) this.#rejectPending(why, ["release", "close"]);
+    else this.end(why);
+  }
+
+  async release(id: number): Promise<Result<"release">> {
+    this.holders.delete(id);
+    const outcome = await this.call("release", id).catch(() => "done" as const);
+    if (this.#isClosing && !this.holders.size) void this.close();
+    return outcome;
   }
 
   /** Closes the channel of a garbage-collected client, once nothing depends on it. */
@@ -172,22 +178,29 @@ export class Channel {
     else void this.close();
   }
 
-  /** Closes synchronously, because async code cannot run during exit. Unreleased grants are left to expire. */
-  closeNow(release: boolean): void {
+  /** Closes synchronously, because async code cannot run during exit. Locks that may be in use are left to expire. */
+  closeNow(finished: boolean): void {
     const flag = new Int32Array(new SharedArrayBuffer(4));
-    this.#port.postMessage({ id: 0, method: "close", args: [release ? [] : [...this.holders.keys()], flag] });
+    const keep = [...this.holders].flatMap(([id, hold]) => (finished && !hold.hasOpenBlock() ? [] : id));
+    this.#port.postMessage({ id: 0, method: "close", args: [keep, flag] });
     Atomics.wait(flag, 0, 0, RELEASE_PATIENCE_MS);
   }
 
   end(why: string): void {
     if (!channels.delete(this)) return;
-    for (const id of [...this.#pending.keys()]) this.#take(id)?.reject(new errors.ClosedError(why, "closed"));
+    this.#rejectPending(why);
     for (const hold of [...this.holders.values()]) hold.lose(why, "closed");
     this.#port.close();
     if (channels.size) return;
     void worker?.terminate();
     worker = undefined;
     process.off("beforeExit", beforeExit).off("exit", atExit);
+  }
+
+  #rejectPending(why: string, except: Method[] = []): void {
+    for (const [id, { method }] of this.#pending) {
+      if (!except.includes(method)) this.#take(id)?.reject(new errors.ClosedError(why, "closed"));
+    }
   }
 
   #take(id: number): Pending | undefined {

@@ -5,7 +5,7 @@ import { debuglog } from "node:util";
 import { Channel, channels, onAbort } from "./channel.js";
 import { find, findOthers } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
-import { deliver, frameOf, warnOfSelfWait } from "./grant.js";
+import { deliver, frameOf, openBlocks, warnOfSelfWait } from "./grant.js";
 import { Hold } from "./hold.js";
 import { Attempt, queryOf, runOf } from "./once.js";
 import * as check from "./options.js";
@@ -35,7 +35,6 @@ const DEFAULT_LOGGER: Logger = {
   warn: (message) => process.emitWarning(message, "LockstepWarning"),
 };
 
-const signalled = new Set<Client>();
 const abandoned = new FinalizationRegistry<Channel>((channel) => channel.closeWhenIdle());
 
 /** A Lockstep client. Its locks share one session and a small connection pool. An idle client does not keep the process alive. */
@@ -45,7 +44,6 @@ export class Client implements AsyncDisposable {
   #config?: Config;
   #channel?: Channel;
   #closed = false;
-  #quietUntil?: Promise<void>;
 
   constructor(options: ClientOptions = {}) {
     this.#options = { ...check.checkOptions(options, check.CLIENT) };
@@ -59,11 +57,11 @@ export class Client implements AsyncDisposable {
 
   /**
    * Acquires the locks atomically, runs the callback, and releases them. Rejects with the callback's error if it
-   * throws, or with LockLostError if the locks were lost while it ran.
+   * throws, or with LockLostError if the locks were lost while it ran. A loss or `close` does not release them early.
    */
   lock<T>(paths: Paths, work: Work<T>): Promise<T>;
   lock<T>(paths: Paths, options: LockOptions, work: Work<T>): Promise<T>;
-  /** Acquires the locks atomically and holds them until the grant is released. */
+  /** Acquires the locks atomically. Without `await using`, they are also released `marginMs` after a loss or `close`. */
   lock(paths: Paths, options?: LockOptions): Promise<Grant>;
   async lock(paths: Paths, ...args: unknown[]): Promise<unknown> {
     const [options, work] = check.optionsAndWork<LockOptions, Work<unknown>>(args, check.LOCK);
@@ -107,7 +105,7 @@ export class Client implements AsyncDisposable {
     if (!job) throw new TypeError("once requires a job callback");
     const query = queryOf(path, runId);
     const terms = check.termsOf(path, options, this.#options);
-    if (this.#closed) await this.#delayClosedError();
+    if (this.#closed) await nextTurn();
     const channel = this.#running();
     const { id, run } = await channel.request("resolveRun", [terms, query], { signals: [options.signal, options.within?.signal] });
     if (run && runOf(run).state === "succeeded" && !options.rerun) return false;
@@ -249,8 +247,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Takes over a lease and renews it until released. Rejects with NotAcquiredError if the lease was already
-   * adopted, or LockLostError if it is no longer held.
+   * Takes over a lease, gives it this client's `ttlMs`, and renews it until released. Rejects with
+   * NotAcquiredError if the lease was already adopted, or LockLostError if it is no longer held.
    */
   adopt<T>(secret: string, work: Work<T>): Promise<T>;
   adopt<T>(secret: string, options: AdoptOptions, work: Work<T>): Promise<T>;
@@ -265,33 +263,17 @@ export class Client implements AsyncDisposable {
     return await deliver(adopted.then(() => frame), work);
   }
 
-  /** Signals all holders to stop, and releases their locks once they stop or their margins elapse. Other calls reject with ClosedError. */
+  /**
+   * Signals all holders to stop. Other calls reject with ClosedError. Waits up to `marginMs` for the holders, except
+   * the caller's own block, and up to 2 seconds for the cluster. Open blocks keep their locks until they exit.
+   */
   async close(): Promise<void> {
     this.#closed = true;
-    await this.#channel?.close();
+    await this.#channel?.close(openBlocks().flatMap((frame) => frame.holds()));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  /** Closes the client on SIGTERM or SIGINT. The process then exits unless the application also handles the signal. */
-  closeOnSignals(): void {
-    if (!signalled.size) for (const name of ["SIGTERM", "SIGINT"] as const) process.prependOnceListener(name, Client.#onSignal);
-    signalled.add(this);
-  }
-
-  /** Defers ClosedError during shutdown, since an uncaught error would kill the process while holders are still stopping. */
-  static #onSignal(name: NodeJS.Signals): void {
-    const alone = !process.listenerCount(name);
-    const closed: Promise<void> = Promise.resolve().then(async () => {
-      await Promise.all([...signalled].map((client) => client.#channel?.close(closed)));
-      if (alone) process.kill(process.pid, name);
-    });
-    for (const client of signalled) {
-      client.#closed = true;
-      client.#quietUntil = closed;
-    }
   }
 
   /** @internal Reports whether any client in this thread still relies on a grant. */
@@ -308,7 +290,7 @@ export class Client implements AsyncDisposable {
   }
 
   async #acquire(terms: Terms, { within, signal }: LockOptions): Promise<Frame> {
-    if (this.#closed) await this.#delayClosedError();
+    if (this.#closed) await nextTurn(); // a loop that retries must not starve the event loop
     const channel = this.#running();
     signal?.throwIfAborted();
     const frame = within ? frameOf(within, channel).nest(terms) : new Frame();
@@ -323,10 +305,6 @@ export class Client implements AsyncDisposable {
       throw error;
     }
     return frame;
-  }
-
-  async #delayClosedError(): Promise<void> {
-    await Promise.all([this.#quietUntil, nextTurn()]); // a loop that retries must not starve the event loop
   }
 
   #running(): Channel {

@@ -10,9 +10,9 @@ import type { Grant, Work } from "./types.js";
 
 const frames = new WeakMap<Grant, Frame>();
 
-/** The enclosing lock callbacks. Only used for warnings, because job queues leak async context between callers. */
-const callbacks = new AsyncLocalStorage<Frame[]>();
-const runningCallbacks = () => callbacks.getStore()?.filter((frame) => !frame.problem()) ?? [];
+/** The enclosing blocks. Job queues leak async context between callers, so it must never decide what is nested or released. */
+const blocks = new AsyncLocalStorage<Frame[]>();
+export const openBlocks = () => blocks.getStore()?.filter((frame) => frame.isOpenBlock) ?? [];
 
 /** The reference is weak because a frame can reach its grant, through a listener or a stack trace. */
 const dropped = new FinalizationRegistry<{ ref: WeakRef<Frame>; site: string }>(({ ref, site }) => {
@@ -28,16 +28,17 @@ export function frameOf(grant: Grant, channel: Channel): Frame {
 }
 
 export function warnOfSelfWait(channel: Channel, frame: Frame, terms: Terms): void {
-  for (const { hold, owner } of runningCallbacks()) {
+  for (const { hold, owner } of openBlocks()) {
     const compatible = terms.mode.mode !== "MODE_EXCLUSIVE" && terms.mode.mode === hold.granted.mode.mode;
     if (!terms.waitMs || compatible || owner === frame.owner || hold.channel !== channel || !overlaps(hold, terms)) continue;
-    channel.warn(`${terms.paths[0]} may wait for itself: if the callback that holds ${hold.paths[0]} awaits this call, pass within: grant`);
+    channel.warn(`${terms.paths[0]} may wait for itself: if the block that holds ${hold.paths[0]} awaits this call, pass within: grant`);
   }
 }
 
 /** Waits for the locks and runs the callback, or returns the grant if there is no callback. */
 export async function deliver(acquired: Promise<Frame | null>, work: Work<unknown> | undefined, terms?: Terms): Promise<unknown> {
   const site = work ? "" : String(new Error().stack).split("\n").slice(2).join("\n");
+  if (!work) blocks.enterWith(openBlocks()); // before Node.js 24, the caller's `await` only gets its own context if tracking is on
   const frame = await acquired;
   if (!frame) return null;
   if (frame.problem()) await frame.release(); // rejects with the loss
@@ -46,10 +47,11 @@ export async function deliver(acquired: Promise<Frame | null>, work: Work<unknow
     dropped.register(grant, { ref: new WeakRef(frame), site });
     return grant;
   }
+  frame.inBlock = true;
   frame.keepProcessAlive(true);
   let result;
   try {
-    result = await callbacks.run([...runningCallbacks(), frame], work, grant);
+    result = await blocks.run([...openBlocks(), frame], work, grant);
   } catch (error) {
     await frame.unwind(error).catch(() => {});
     throw error;
@@ -77,7 +79,12 @@ function newGrant(granted: Frame, paths: string[], hasValue: boolean): Grant {
     },
     remainingMs: () => frame().remainingMs(),
     release: () => frame().release(),
-    [Symbol.asyncDispose]: () => frame().dispose(),
+    // `await using` reads this property at the declaration, which opens a block.
+    get [Symbol.asyncDispose]() {
+      frame().inBlock = true;
+      blocks.enterWith([...new Set(openBlocks()).add(frame())]);
+      return () => frame().unwind();
+    },
     async extend(holdMs) {
       LOCK.holdMs(holdMs, "holdMs");
       grant.check();
@@ -89,6 +96,7 @@ function newGrant(granted: Frame, paths: string[], hasValue: boolean): Grant {
       return whileHeld(frame(), () => hold.channel.call("setGrantValue", hold.id, path, data, untilReleased));
     },
   };
+  Object.defineProperty(grant, Symbol.asyncDispose, { enumerable: false }); // copying a grant opens no block
   Object.defineProperty(grant, "toJSON", { value: () => ({ path, token: `${grant.token}`, floor: `${grant.floor}` }) });
   frames.set(grant, granted);
   return grant;

@@ -12,14 +12,13 @@ const MAX_SLEEP_MS = 30_000;
 
 /** One lock call that relies on a hold. */
 export interface User {
+  readonly isOpenBlock: boolean;
   lose(loss: LockLostError): void;
-  release(): Promise<void>;
+  endMargin(): void;
 }
 
 /** The locks of one server request. Reentrant calls share a hold, and the last one releases it. */
 export class Hold implements Holder {
-  /** The most recent lock loss in this thread, excluding losses caused by closing a client. */
-  static lastLoss?: LockLostError;
   readonly paths: string[];
   readonly users = new Set<User>();
   readonly stopped: Promise<void>;
@@ -40,6 +39,11 @@ export class Hold implements Holder {
     channel.holders.set(id, this);
     this.#checkIn(this.#validMs() - granted.marginMs);
   }
+
+  hasOpenBlock = () => [...this.users].some((user) => user.isOpenBlock);
+
+  /** Returns the whole stop margin until there is a loss. */
+  marginLeftMs = () => Math.min(this.granted.marginMs, left(this.#loss?.margin));
 
   update(state: GrantState): void {
     Object.assign(this.granted.state, state);
@@ -69,9 +73,7 @@ export class Hold implements Holder {
     this.#loss = { error, margin: span(this.granted.marginMs) };
     this.#checkIn(this.granted.marginMs);
     for (const user of this.users) user.lose(error);
-    if (reason === "closed") return;
-    Hold.lastLoss = error;
-    this.channel.warn(error.message);
+    if (reason !== "closed") this.channel.warn(error.message);
   }
 
   /** Removes a user. Returns an error if the server's response shows that the lock had been lost. */
@@ -79,13 +81,11 @@ export class Hold implements Holder {
     this.users.delete(user);
     if (this.users.size) return;
     clearTimeout(this.#timer);
-    this.channel.holders.delete(this.id);
     this.#stop();
-    const outcome = await this.channel.call("release", this.id).catch(() => "done");
+    const outcome = await this.channel.release(this.id);
     if (outcome === "late" && !this.#loss) this.channel.warn(`${this.paths[0]} remains held until a node responds or its TTL expires`);
     if (outcome !== "broken" || this.#loss) return;
     const loss = this.error("it was force-released", "broken");
-    Hold.lastLoss = loss;
     user.lose(loss);
     return loss;
   }
@@ -95,9 +95,9 @@ export class Hold implements Holder {
   }
 
   #validMs(): number {
-    const { ended, lease, hold } = this.granted.state;
+    const { ended, lease, hold, revocation } = this.granted.state;
     const validity = lease ?? this.channel.validities.get(this.granted.session);
-    return ended || !validity ? 0 : Math.min(left(validity), left(hold));
+    return ended || !validity ? 0 : Math.min(left(validity), left(hold), left(revocation));
   }
 
   #checkIn(ms: number): void {
@@ -107,9 +107,9 @@ export class Hold implements Holder {
   }
 
   #check(): void {
-    this.loss();
-    if (!this.#loss) this.#checkIn(this.#validMs() - this.granted.marginMs);
-    else if (left(this.#loss.margin)) this.#checkIn(left(this.#loss.margin));
-    else for (const user of this.users) user.release().catch(() => {});
+    if (!this.loss()) return this.#checkIn(this.#validMs() - this.granted.marginMs);
+    if (this.marginLeftMs()) return this.#checkIn(this.marginLeftMs());
+    for (const user of this.users) user.endMargin();
+    this.#stop();
   }
 }

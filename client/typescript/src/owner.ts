@@ -3,7 +3,7 @@
 
 import timers from "node:timers";
 import { DeadlockError, type LockLostError, lossIn, RejectedError } from "./errors.js";
-import { Hold, type User } from "./hold.js";
+import type { Hold, User } from "./hold.js";
 import type { Mode, Terms } from "./protocol.js";
 
 const { setTimeout } = timers; // before a test replaces it
@@ -20,13 +20,13 @@ export class Frame implements User {
   readonly #stack: Set<Frame>;
   readonly #controller = new AbortController();
   #hold?: Hold;
+  /** Set while a callback or an `await using` block has the grant. */
+  inBlock = false;
   #keepsProcessAlive = false;
   /** The first loss of any of the owner's locks during this call. */
   #interruption?: LockLostError;
   /** Why the grant is no longer valid, once it is released or its block has ended. */
   #ended?: LockLostError;
-  /** `Hold.lastLoss` at the time of the grant. */
-  #earlierLoss?: LockLostError;
   #released?: Promise<LockLostError | undefined>;
 
   constructor(outer?: Frame) {
@@ -37,6 +37,10 @@ export class Frame implements User {
 
   get granted(): boolean {
     return !!this.#hold;
+  }
+
+  get isOpenBlock(): boolean {
+    return this.inBlock && !this.#ended;
   }
 
   /** Only valid once the locks are granted. */
@@ -65,7 +69,6 @@ export class Frame implements User {
 
   attach(hold: Hold): void {
     this.#hold = hold;
-    this.#earlierLoss = Hold.lastLoss;
     hold.users.add(this);
   }
 
@@ -98,6 +101,12 @@ export class Frame implements User {
     this.#controller.abort(loss);
   }
 
+  /** Releases a lost bare grant. An open block keeps its locks, but may be hung, so it must not prevent an exit. */
+  endMargin(): void {
+    this.keepProcessAlive(false);
+    if (!this.isOpenBlock) this.release().catch(() => {});
+  }
+
   keepProcessAlive(keep: boolean): void {
     if (keep !== this.#keepsProcessAlive) this.hold.channel.ref(keep ? 1 : -1);
     this.#keepsProcessAlive = keep;
@@ -115,25 +124,18 @@ export class Frame implements User {
 
   /**
    * Ends a block that may have thrown. If a loss interrupted it, promises that it started can still
-   * be running, so the locks stay held until the margin has passed.
+   * be running, so the locks stay held until the margin has passed. A disposer cannot see what its
+   * block threw, so it passes no error.
    */
   async unwind(error?: unknown): Promise<void> {
+    this.inBlock = false;
     const loss = this.problem();
     const cause = this.#ownerLoss() ?? this.#interruption ?? lossIn(error);
-    if (this.#released || !cause || cause.reason === "released") return this.release();
+    if (this.#released || !cause || cause.reason === "released" || !this.hold.marginLeftMs()) return this.release();
     this.keepProcessAlive(false);
     if (loss) throw loss; // its margin has already begun
     this.#end(cause);
     setTimeout(() => this.release().catch(() => {}), this.hold.granted.marginMs).unref();
-  }
-
-  /**
-   * Ends an `await using` block. A disposer cannot see what its block threw, so any loss since the grant
-   * counts. Nested blocks are exempt, because an unrelated loss would cause their next sibling to be rejected.
-   */
-  dispose(): Promise<void> {
-    const [outermost] = this.#stack;
-    return this.unwind(outermost === this && Hold.lastLoss !== this.#earlierLoss ? Hold.lastLoss : undefined);
   }
 
   #end(why: LockLostError): void {

@@ -47,6 +47,8 @@ export interface GrantState {
   lease?: Span;
   /** The message and reason code, if the server has terminated the grant or is revoking it. */
   mustStop?: [why: string, reason: string];
+  /** The stop margin of a revocation. The worker thread acknowledges the revocation when it ends. */
+  revocation?: Span;
   ended?: boolean;
 }
 

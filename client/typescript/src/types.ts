@@ -83,7 +83,8 @@ export interface Fence {
 
 /**
  * A handle to held locks. `path`, `token` and `floor` refer to the first lock in the request. If the grant is
- * garbage collected, the locks remain held and a warning is logged.
+ * garbage collected, the locks remain held and a warning is logged. After a loss or `close`, a callback or an
+ * `await using` block keeps its locks until it exits. Otherwise, or after a revocation, they are released within `marginMs`.
  */
 export interface Grant extends Fence, AsyncDisposable {
   readonly path: string;

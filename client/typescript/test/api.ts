@@ -141,7 +141,7 @@ test("a loss keeps the locks of all blocks that it unwinds", async () => {
   assert.deepEqual(released, [false, false, false, true]);
 });
 
-test("a block keeps its lock when an independent loss unwinds it", async () => {
+test("an independent loss only keeps the lock of a callback that throws it", async () => {
   await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
   const grants: Grant[] = [];
   const work = own.lock("/node/any/callback", async (callback) => {
@@ -152,7 +152,85 @@ test("a block keeps its lock when an independent loss unwinds it", async () => {
   await assert.rejects(work, AggregateError);
   const released = await Promise.all(grants.map(({ path }) => free(path)));
   await Promise.allSettled(grants.map((grant) => grant.release()));
-  assert.deepEqual(released, [false, false]);
+  assert.deepEqual(released, [false, true]);
+});
+
+test("an unrelated loss does not delay a release", async () => {
+  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  {
+    await using _ = await own.lock("/node/unrelated/kept");
+    await assert.rejects(own.lock("/node/unrelated/lost", ({ path }) => command("release", path, "--force", "--now")), LockLostError);
+  }
+  assert(await free("/node/unrelated/kept"));
+});
+
+test("await using keeps its lock after a close, unlike a bare grant", async () => {
+  const own = new Client();
+  const bare = { ...(await own.lock("/node/using/bare", { marginMs: 50 })) };
+  await assert.rejects(async () => {
+    await using grant = await own.lock("/node/using/block", { marginMs: 50 });
+    await own.close();
+    await sleep(500);
+    assert.deepEqual([await free(bare.path), await free(grant.path)], [true, false]);
+  }, LockLostError);
+  assert(await free("/node/using/block"));
+});
+
+test("close waits for an await using block, unless that block calls it", { timeout: 60_000 }, async () => {
+  const own = new Client({ ttlMs: 600_000 });
+  const exited: string[] = [];
+  const other = assert.rejects(async () => {
+    await using grant = await own.lock("/node/closer/other");
+    await once(grant.signal, "abort");
+    await sleep(200);
+    exited.push(grant.path);
+    await grant.release();
+  });
+  const closer = assert.rejects(async () => {
+    await using grant = await own.lock("/node/closer/own");
+    await eventually(async () => (await own.explain("/node/closer/other")).holders.length);
+    await own.close();
+    exited.push(grant.path);
+    await grant.release();
+  });
+  await Promise.all([other, closer]);
+  assert.deepEqual(exited, ["/node/closer/other", "/node/closer/own"]);
+});
+
+test("a bare grant's margin does not release a reentrant callback", async () => {
+  const own = new Client();
+  const within = await own.lock("/node/reentrant", { marginMs: 50 });
+  const work = own.lock(within.path, { within, reentrant: true }, async () => {
+    await own.close();
+    await sleep(500);
+    assert(!(await free(within.path)));
+  });
+  await assert.rejects(work, LockLostError);
+  assert(await free(within.path));
+});
+
+test("a revocation only releases the revoked lock, even if the event loop is blocked", async () => {
+  await using own = new Client({ logger: loggerOf([]) });
+  const work = own.lock(["/node/revoked/a", "/node/revoked/b"], { marginMs: 500 }, async (grant) => {
+    command("release", grant.path, "--force");
+    command("lock", grant.path, "--wait=10s", "--", "true");
+    assert.equal(grant.remainingMs(), 0);
+    assert.throws(grant.check, { reason: "revoked" });
+    await sleep(1000);
+    assert(!(await free("/node/revoked/b")));
+  });
+  await assert.rejects(work, { reason: "revoked" });
+});
+
+test("a revoked lease is released while the event loop is blocked", async () => {
+  await using own = new Client({ ttlMs: 12_000, logger: loggerOf([]) });
+  const { secret } = await own.acquireLease("/node/revoked/lease", { ttlMs: 600_000 });
+  const work = own.adopt(secret, { marginMs: 100 }, (grant) => {
+    command("release", grant.path, "--force");
+    command("lock", grant.path, "--wait=8s", "--", "true"); // less than the TTL
+    assert.equal(grant.remainingMs(), 0);
+  });
+  await assert.rejects(work, { reason: "revoked" });
 });
 
 test("a block keeps its lock after the loss of a child that has ended", async () => {
@@ -191,6 +269,17 @@ test("tries for one path do not wait for each other", async () => {
   // The session sends requests in order, so these follow all tries that are not held back.
   for (let i = 0; i < 5; i++) await own.lock("/node/pace", () => {});
   assert(pending < 50);
+});
+
+test("shared requests behind an exclusive one do not wait for each other", async () => {
+  await using own = new Client();
+  const writer = own.lock("/node/readers");
+  const readers = Array.from({ length: 90 }, () => own.lock("/node/readers", { shared: true }, () => {}));
+  const grant = await writer;
+  await own.lock("/node/pace", () => {}); // the session sends this after all requests that are not held back
+  const { waiters } = await own.explain(grant.path);
+  await Promise.all([grant.release(), ...readers]);
+  assert(waiters.length > 45);
 });
 
 test("names the holder", async () => {
@@ -256,11 +345,11 @@ test("locks and leases overtake a backlog of reads", async () => {
   assert(pending > 100);
 });
 
-test("sigterm", async () => {
-  const work = "() => new Promise(() => process.kill(process.pid))";
-  const holder = `lock("/node/sigterm", { marginMs: 500 }, ${work})`;
-  program(`new Client().closeOnSignals(); client.closeOnSignals(); await Promise.all([${holder}, ${holder}]);`, "SIGTERM");
-  assert(await free("/node/sigterm"));
+test("a process can exit after a close, and leaves a hung callback's lock to expire", async () => {
+  program(`process.once("SIGTERM", () => client.close());
+    await lock("/node/sigterm/bare", { marginMs: 100 });
+    void lock("/node/sigterm/hung", { marginMs: 100 }, () => new Promise(() => process.kill(process.pid)));`);
+  assert.deepEqual([await free("/node/sigterm/bare"), await free("/node/sigterm/hung")], [true, false]);
 });
 
 test("exit", async () => {

@@ -39,7 +39,7 @@ const roles: Record<string, (...args: string[]) => Promise<void>> = {
   /** Holds a lock until a line arrives. */
   async hold(path, ttl) {
     const client = new Client({ ttlMs: Number(ttl) * 1000 });
-    client.closeOnSignals();
+    process.once("SIGINT", () => client.close().then(() => process.exit(130)));
     {
       await using grant = await client.lock(path, { marginMs: Number(ttl) * 250, value: "mine" });
       grant.signal.onabort = () => console.log(`lost ${grant.signal.reason.reason}`);

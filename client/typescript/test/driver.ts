@@ -75,6 +75,7 @@ class Call {
   work = async (grant: Grant) => {
     this.grant = grant;
     this.context = new AsyncResource("work");
+    if ("closing" in this.args) await this.client.close();
     this.emit(`held ${grant.token} ${grant.floor}`);
     const reportLost = () => this.emit(`lost ${grant.signal.reason.message}`);
     if (grant.signal.aborted) reportLost();

@@ -36,13 +36,14 @@ export class SessionClaim extends Claim {
         const { error } = this.holding;
         void this.free(); // in the background, because that cluster may never respond
         this.session = undefined;
-        this.holding = new Holding(this.terms.paths, this.changed);
+        this.holding = new Holding(this.terms, this.changed);
+        this.updateSendQueues();
         this.attemptBegan = now();
         if (isMove(error)) await this.target.redirect(error);
       }
     } catch (error) {
       if (!(error instanceof NotAcquiredError) || error instanceof DeadlockError || !this.context.mayExplain()) throw error;
-      this.leaveLines();
+      this.leaveSendQueues();
       throw new NotAcquiredError(error.message + (await this.#nameHolders(250)), error.reason);
     }
   }
@@ -57,17 +58,18 @@ export class SessionClaim extends Claim {
     const nested = this.outers().length > 0;
     await this.#waitUntil(() => this.head() === this || (nested && !!this.head().target.rejection), nested ? POLL_MS : Infinity);
     await this.#chooseCluster();
-    if (this.waitLeftMs() <= 0) this.leaveLines(); // no need to queue
+    if (this.waitLeftMs() <= 0) this.leaveSendQueues(); // no need to queue
     if (!this.wanted()) return false;
     const session = this.context.session(this.target.link);
-    const holding = new Holding(this.terms.paths, this.changed, this.owner);
+    const holding = new Holding(this.terms, this.changed, this.owner);
     this.session = session;
     this.holding = holding;
+    holding.onUpdate = () => this.updateSendQueues(); // if the session expires, before any claim starts over
     void session.acquire(holding, () => this.#request());
     const decided = () => holding.settled || !!holding.error;
     await this.#waitUntil(() => decided() || holding.queued || this.target.isOutdated());
     if (holding.queued) {
-      this.wakeNext();
+      this.updateSendQueues();
       await this.#waitUntil(decided);
     }
     if (holding.error && !isMove(holding.error)) throw holding.error;

@@ -15,12 +15,16 @@ const MIN_DEADLINE_MS = 3000; // long enough for a non-blocking request to survi
 const MAX_SLEEP_MS = 3000;
 const PAUSE_MS = 1000;
 
+let calls = 0;
+
+/** The claims for one path that the server has not queued yet, in call order. `exclusive` omits the shared ones. */
+type SendQueue = Record<"all" | "exclusive", Claim[]>;
+
 /** State shared by all of a client's claims. */
 export interface Context {
   readonly settings: Settings;
   readonly router: Router;
-  /** The claims that are not granted yet, by path and in call order. */
-  readonly lines: Map<string, Set<Claim>>;
+  readonly sendQueues: Map<string, SendQueue>;
   /** Limits how many waits poll the same rate limiters. */
   readonly pollers: Map<string, { polling: Semaphore; calls: number }>;
   session(link: Link): Session;
@@ -37,15 +41,17 @@ export abstract class Claim {
   session?: Session;
   granted = false;
   protected attemptBegan = this.began;
+  readonly #callNumber = ++calls;
+  #isInSendQueues = false;
   #ended?: Promise<boolean>;
   #timer?: NodeJS.Timeout;
 
   constructor(
     readonly context: Context,
     readonly terms: Terms,
-    private lineKeys = terms.paths,
+    private queueKeys = terms.paths,
   ) {
-    this.holding = new Holding(terms.paths, this.changed);
+    this.holding = new Holding(terms, this.changed);
     this.target = new Target(context.router, [...terms.paths].sort(byBytes)[0]!);
   }
 
@@ -59,8 +65,7 @@ export abstract class Claim {
 
   /** Acquires the locks, throwing on failure or timeout. The caller must call `end` either way. */
   async begin(): Promise<void> {
-    const { lines } = this.context;
-    for (const key of this.lineKeys) lines.set(key, (lines.get(key) ?? new Set<Claim>()).add(this));
+    this.updateSendQueues();
     try {
       this.#checkBreaker();
       await Promise.race([this.obtain(), this.#failAtDeadline()]);
@@ -72,7 +77,7 @@ export abstract class Claim {
       throw new (error.constructor as typeof LockstepError)(`${this.terms.paths[0]}: ${error.message}`, error.reason);
     } finally {
       clearTimeout(this.#timer);
-      this.leaveLines();
+      this.leaveSendQueues();
     }
   }
 
@@ -93,35 +98,48 @@ export abstract class Claim {
     return this.began + this.terms.waitMs - now();
   }
 
-  /** Reports whether later calls for the same path must be held back locally. */
-  #blocksLine(): boolean {
-    return !this.holding.queued || !!this.holding.state.ended;
-  }
-
   /** Returns the earliest claim that must reach the server first, or this one if it is its turn. */
   protected head(): Claim {
-    return this.lineKeys.map((key) => this.#firstBlocking(key, this)).find((claim) => claim) ?? this;
+    const firsts = this.queueKeys.map((key) => this.context.sendQueues.get(key)?.[this.#isShared() ? "exclusive" : "all"][0]);
+    return firsts.find((first) => first && first.#callNumber < this.#callNumber) ?? this;
   }
 
-  protected wakeNext(): void {
-    for (const key of this.lineKeys) this.#firstBlocking(key)?.changed.notify();
-  }
-
-  protected leaveLines(): void {
-    const { lines } = this.context;
-    for (const key of this.lineKeys) {
-      lines.get(key)?.delete(this);
-      if (!lines.get(key)?.size) lines.delete(key);
+  /** Holds back later calls for the same paths, unless the server has queued the current request. */
+  protected updateSendQueues(isUnqueued = !this.holding.queued || !!this.holding.state.ended): void {
+    if (isUnqueued === this.#isInSendQueues) return;
+    this.#isInSendQueues = isUnqueued;
+    const { sendQueues } = this.context;
+    for (const key of this.queueKeys) {
+      const queue = sendQueues.get(key) ?? { all: [], exclusive: [] };
+      if (isUnqueued) this.#insertInto(queue);
+      else this.#removeFrom(queue);
+      if (queue.all.length) sendQueues.set(key, queue);
+      else sendQueues.delete(key);
     }
-    this.wakeNext();
-    this.lineKeys = [];
   }
 
-  #firstBlocking(key: string, before?: Claim): Claim | undefined {
-    for (const claim of this.context.lines.get(key) ?? []) {
-      if (claim === before) return undefined;
-      if (claim.#blocksLine()) return claim;
+  protected leaveSendQueues(): void {
+    this.updateSendQueues(false /* isUnqueued */);
+    this.queueKeys = [];
+  }
+
+  #isShared(): boolean {
+    return this.terms.mode.mode === "MODE_SHARED";
+  }
+
+  #insertInto({ all, exclusive }: SendQueue): void {
+    for (const claims of this.#isShared() ? [all] : [all, exclusive]) {
+      let i = claims.length;
+      while (i && claims[i - 1]!.#callNumber > this.#callNumber) i--; // a request that starts over keeps its position
+      claims.splice(i, 0, this);
     }
+  }
+
+  #removeFrom({ all, exclusive }: SendQueue): void {
+    const [index, wasFirstExclusive] = [all.indexOf(this), exclusive[0] === this];
+    for (const claims of this.#isShared() ? [all] : [all, exclusive]) claims.splice(claims.indexOf(this), 1);
+    all[0]?.changed.notify();
+    for (let i = index; wasFirstExclusive && all[i] !== exclusive[0]; i++) all[i]!.changed.notify();
   }
 
   #checkBreaker(): void {

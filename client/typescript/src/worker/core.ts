@@ -25,7 +25,7 @@ export type Result<M extends Method> = Awaited<ReturnType<Core[M]>>;
 
 export class Core implements Context {
   readonly router: Router;
-  readonly lines = new Map<string, Set<Claim>>();
+  readonly sendQueues: Context["sendQueues"] = new Map();
   readonly pollers: Context["pollers"] = new Map();
   readonly mayExplain = budget();
   readonly #claims = new Map<number, Claim>();
@@ -135,14 +135,14 @@ export class Core implements Context {
     return this.#watches.get(of)?.next() ?? [];
   }
 
-  /** Closes everything except the claims in `keep` and their sessions, then sets `flag`. */
+  /** Closes everything except the claims in `keep` and their sessions, then sets `flag`. It may be called again. */
   async close(_: number, keep: number[], flag?: Int32Array) {
-    const inUse = new Set(keep.map((id) => this.#claims.get(id)?.session));
-    for (const id of keep) this.#claims.delete(id);
+    const inUse = new Set(keep.flatMap((id) => [this.#claims.get(id), this.#claims.get(id)?.session]));
     for (const watch of this.#watches.values()) watch.close();
-    const ending = [...this.#claims.values(), ...[...this.#sessions.values()].filter((session) => !inUse.has(session))];
+    const ending = [...this.#claims.values(), ...this.#sessions.values()].filter((one) => !inUse.has(one));
     await within(RELEASE_PATIENCE_MS, Promise.all(ending.map((one) => one.end())), []);
-    if (!flag) return this.router.close();
+    if (!keep.length) this.router.close();
+    if (!flag) return;
     Atomics.store(flag, 0, 1);
     Atomics.notify(flag, 0);
   }

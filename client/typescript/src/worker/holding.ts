@@ -1,11 +1,12 @@
-import type { Span } from "../clock.js";
-import type { GrantState } from "../protocol.js";
+import { type Span, span } from "../clock.js";
+import type { GrantState, Terms } from "../protocol.js";
 import type { Fence } from "../types.js";
 import type { Json } from "./http.js";
 import type { Signal } from "./signal.js";
 
 /** Client-side state for a lock request and its grants. */
 export class Holding {
+  readonly paths: string[];
   readonly fences = new Map<string, Fence>();
   readonly state: GrantState = {};
   /** Called synchronously, so that the application sees a loss before it sees a later heartbeat. */
@@ -18,10 +19,12 @@ export class Holding {
   error?: unknown;
 
   constructor(
-    readonly paths: string[],
+    readonly terms: Terms,
     readonly changed: Signal,
     readonly owner = 0,
-  ) {}
+  ) {
+    this.paths = terms.paths;
+  }
 
   add(grant: Json): void {
     this.fences.set(grant.path, { token: BigInt(grant.token), floor: BigInt(grant.floor ?? 0) });
@@ -44,8 +47,11 @@ export class Holding {
     this.changed.notify();
   }
 
-  revoke(why: string): void {
-    this.update({ mustStop: this.state.mustStop ?? [why, "revoked"] });
+  /** Tells the work to stop, and calls `acknowledge` after the margin, even if the application's event loop is blocked. */
+  revoke(why: string, acknowledge: () => unknown): void {
+    const { mustStop = [why, "revoked"], revocation = span(this.terms.marginMs) } = this.state;
+    this.update({ mustStop, revocation });
+    setTimeout(acknowledge, this.terms.marginMs + 1);
   }
 
   end(why: string, reason: string): void {

@@ -39,7 +39,7 @@ export class LeaseRequest extends Claim {
 
   protected async obtain(): Promise<void> {
     while (this.wanted() && this.head() !== this) await this.changed.wait(Math.max(this.waitLeftMs(), TICK_MS));
-    if (this.waitLeftMs() <= 0) this.leaveLines(); // no need to queue
+    if (this.waitLeftMs() <= 0) this.leaveSendQueues(); // no need to queue
     while (this.wanted()) {
       const response = await this.#poll();
       const lease = response?.queued ? await this.#waitInQueue() : response;
@@ -65,6 +65,7 @@ export class LeaseRequest extends Claim {
       if (!(error instanceof UnavailableError)) link.decidedAt = now();
       if (!(error instanceof UnavailableError || isMove(error) || reasonOf(error) === "lease_ended")) throw error;
       this.holding.queued = false;
+      this.updateSendQueues();
       if (reasonOf(error) !== "moving" && this.wanted()) this.#startOver();
       if (isMove(error)) await this.target.redirect(error);
     }
@@ -80,7 +81,7 @@ export class LeaseRequest extends Claim {
   /** Returns the lease, or nothing when it is time to poll again. */
   async #waitInQueue(): Promise<Json> {
     this.holding.queued = true;
-    this.wakeNext();
+    this.updateSendQueues();
     const pollAt = now() + Math.min(this.ttlMs / 4, MAX_POLL_MS, Math.max(this.waitLeftMs(), TICK_MS));
     const ms = Math.min(LONG_POLL_MS, this.context.settings.timeoutMs / 2);
     const lease = await this.target.link.longPoll("LeaseService/Acquire", this.#request(), ms);
@@ -170,7 +171,7 @@ export class Adoption extends Claim {
       due = span(due.length);
       holding.update({}); // the machine may have been suspended
       await this.#extend("Extend", this.target.link, this.wanted).catch((error) => {
-        if (error.reason === "revoked") holding.revoke(error.message);
+        if (error.reason === "revoked") holding.revoke(error.message, () => this.end());
         else if ([...ENDED, "adopted"].includes(error.reason)) holding.end(error.message, error.reason);
       });
     }

@@ -21,9 +21,9 @@ export class WaitingRequest extends Claim {
     terms: Terms,
     readonly method: string,
     readonly body: Json,
-    lineKeys: string[] = [],
+    queueKeys: string[] = [],
   ) {
-    super(context, terms, lineKeys);
+    super(context, terms, queueKeys);
   }
 
   protected async obtain(): Promise<void> {
@@ -77,7 +77,7 @@ export class Take extends WaitingRequest {
   protected override async obtain(): Promise<void> {
     while (this.wanted() && this.waitLeftMs() > 0 && this.head() !== this) await this.changed.wait(this.waitLeftMs());
     this.#mayBeQueued = this.waitLeftMs() > 0;
-    if (!this.#mayBeQueued) this.leaveLines();
+    if (!this.#mayBeQueued) this.leaveSendQueues();
     while (await this.#poll()) {
       const pollAt = now() + Math.min(this.response.retryAfterMs, this.waitLeftMs());
       this.attemptBegan = pollAt; // the pause between polls is not an outage
@@ -98,7 +98,7 @@ export class Take extends WaitingRequest {
     const left = Math.max(this.waitLeftMs(), 0);
     this.body.waitMs = left === Infinity ? -1 : Math.ceil(Math.min(left, 2e9));
     await super.obtain();
-    this.leaveLines();
+    this.leaveSendQueues();
     this.target.link.decidedAt = now();
     this.target.rejection = undefined;
     return !!this.response.queued;

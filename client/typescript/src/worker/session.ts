@@ -41,6 +41,7 @@ export class Session {
   validity = span();
   heardAt = -Infinity;
   #over = false;
+  #ended?: Promise<void>;
   #usedAt = now();
   #writes = 0;
   readonly #holdings = new Set<Holding>();
@@ -144,16 +145,26 @@ export class Session {
       if (response?.cancelled?.outcome === "OUTCOME_WITHDRAWN") this.#settle(holding); // otherwise the event stream has the outcome
     }
     while (!holding.settled) await holding.changed.wait();
-    for (const path of holding.fences.keys()) {
-      this.#grants.delete(holding.identify(path).token);
-      if (!(await this.#insist("LockService/Release", holding.identify(path)))) intact = false;
-    }
+    for (const path of holding.fences.keys()) if (!(await this.#release(holding, path))) intact = false;
     this.#holdings.delete(holding);
     return intact;
   }
 
+  #release(holding: Holding, path: string): Promise<Json> {
+    this.#grants.delete(holding.identify(path).token);
+    return this.#insist("LockService/Release", holding.identify(path));
+  }
+
+  /** Only the revoked lock is released after the margin. An open block keeps its other locks. */
+  #revoke({ path, token }: Json, why: string): void {
+    const holding = this.#grants.get(token);
+    holding?.revoke(why, () => this.#grants.has(token) && this.#release(holding, path));
+  }
+
   /** Closes the session and releases its locks, which must no longer be in use. Retries through outages, which pause expiry. */
-  async end(): Promise<void> {
+  end = () => (this.#ended ??= this.#end());
+
+  async #end(): Promise<void> {
     if (this.#over) return;
     const header = { sequence: this.#sequence + 1, acknowledgedThrough: this.#sequence };
     this.#expire();
@@ -361,7 +372,7 @@ export class Session {
     const [kind, asking, held] = [word(event.kind), this.#asking.get(Number(event.sequence)), this.#grants.get(event.token)];
     if (kind === "granted" && asking) this.#grant(asking, event);
     else if (kind === "wait_ended" && asking) this.#settle(asking, WAIT_ERRORS[word(event.reason)]);
-    else if (kind === "revoking") held?.revoke(why(event));
+    else if (kind === "revoking") this.#revoke(event, why(event));
     else if (kind === "grant_ended") held?.end(why(event), word(event.reason));
     else if (["session_expired", "session_ended", "session_gone"].includes(kind)) this.#expire();
   }
@@ -382,7 +393,7 @@ export class Session {
     }
     for (const [token, holding] of this.#grants) {
       if (!grants.has(token)) holding.end("it was lost while the client was disconnected", "not_holder");
-      else if (grants.get(token).revocation) holding.revoke("it is being revoked");
+      else if (grants.get(token).revocation) this.#revoke(grants.get(token), "it is being revoked");
     }
   }
 }
