@@ -11,7 +11,6 @@ from ._clock import HOLD_FACTOR, Span, now
 from ._core import Core
 from ._errors import Deadlock, Error, NotAcquired, Rejected, Unavailable, copy_error
 from ._holding import Holding
-from ._host import blocking_call, running_loop
 from ._http import Json
 from ._link import Link, Wanted
 from ._loop import Signal
@@ -36,14 +35,11 @@ class _Owner:
 
 
 class SessionClaim(Claim):
-    def __init__(self, core: Core, terms: Terms, outer: Claim | None, *, explicit: bool) -> None:
+    def __init__(self, core: Core, terms: Terms, outer: Claim | None) -> None:
         super().__init__(core, terms, outer)
-        self._explicit = explicit
-        self._child_is_explicit = False
         self.margin = min(core.ttl, terms.hold or math.inf) / 6 if terms.margin is None else terms.margin
         self._owner: _Owner = outer._owner if isinstance(outer, SessionClaim) else _Owner(self.number + 1, outer)
         self._session: Session | None = None
-        self._event_loop, self._blocking = running_loop(), bool(blocking_call.get())
         self._report_at = math.inf if terms.campaign else self.began + _FIRST_REPORT
 
     def stack(self) -> list[Claim]:
@@ -62,7 +58,6 @@ class SessionClaim(Claim):
         if self._reenter():
             return
         self.check_breaker()
-        self._check_event_loop()
         for claim in enclosing:
             claim.nested_waiters.add(self)
         try:
@@ -108,7 +103,6 @@ class SessionClaim(Claim):
                     "request with lock(a, b), nest this call in the inner grant with within=, or make it independent with detached=True",
                     "second_child",
                 )
-            outer._child_is_explicit = self._explicit
         claims.append(self)
 
     def _reenter(self) -> bool:
@@ -119,8 +113,6 @@ class SessionClaim(Claim):
             if not isinstance(claim, SessionClaim) or claim._owner is not self._owner:
                 if held.overlaps(terms):
                     raise _self_wait(held, "an adopted lease does not share its owner with other calls")
-            elif claim.transferable and not claim._child_is_explicit and held.overlaps(terms) and not (held.shared and terms.shared):
-                raise _self_wait(held, "no `with` statement entered that lock, so pass it as within=, or wait with detached=True")
             elif set(held.paths) & set(terms.paths):
                 if not held.covers(terms):
                     raise _self_wait(held, "that grant does not cover this request, so release it first")
@@ -133,16 +125,6 @@ class SessionClaim(Claim):
                 self.holding.users += 1
                 return True
         return False
-
-    def _check_event_loop(self) -> None:
-        """Rejects a blocking call that would stall the task it is waiting for."""
-        if not (self._blocking and self._event_loop and self.terms.wait):
-            return
-        for other in self.core.calls.copy().difference(self.stack()):
-            if isinstance(other, SessionClaim) and other._event_loop is self._event_loop and not other._blocking:
-                conflicts = (self.terms.exclusive or other.terms.exclusive) and self.terms.overlaps(other.terms)
-                if conflicts and not other.stopped and not other.lost.is_set and (other.granted or not self.outer):
-                    raise Deadlock("this call would block the event loop of the task it is waiting for: use `async with`", "deadlock")
 
     async def _choose_cluster(self) -> Link:
         """Rejects an unlimited wait while holding a lock in another cluster, because a deadlock would go undetected."""
@@ -169,7 +151,7 @@ class SessionClaim(Claim):
         if self.stopped:
             return False
         session = self._session = self.core.session(link)
-        holding = self.holding = session.acquire(self.terms, self._owner.number, self.began + self.terms.wait)
+        holding = self.holding = session.acquire(self.terms, self._owner.number, self.began + self.terms.wait, self.margin)
         while not self.stopped and not holding.settled and not holding.error:
             if holding.queued:
                 self.core.unqueued.leave(self)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
-from typing import ClassVar
+from contextvars import ContextVar
 
 from ._clock import Span, now
 from ._core import Call, Core
-from ._errors import Error, LockLost, NotAcquired, Unavailable
+from ._errors import Deadlock, Error, LockLost, NotAcquired, Unavailable
 from ._holding import Holding
-from ._host import Latch, current_host, logger
+from ._host import Latch, current_host, logger, running_loop
 from ._link import Wanted
 from ._reads import set_value
 from ._router import Target
@@ -21,21 +21,30 @@ _MAX_CHAIN = 64  # limits traversal of overlapping requests, which is quadratic
 _MAX_SLEEP = 30.0
 _RECHECK_EVERY = 0.25
 
+surrounding: ContextVar[tuple[Claim, ...]] = ContextVar("lockstep.surrounding", default=())
+"""The blocks that the current code was started from, even in another task. It may delay a release, but never decides nesting."""
+
+
+def open_surrounding() -> tuple[Claim, ...]:
+    return tuple(claim for claim in surrounding.get() if claim.in_block)
+
 
 class Claim(Call[None]):
     """Subclasses acquire and release the locks. Coroutines run in the background thread."""
 
     client: object = None
     """Keeps the Client alive, which would otherwise close when the application drops it."""
-    transferable = False
-    """True if the block was entered without a `with` statement, so the grant may have been passed to a worker."""
-    loss_reported_at: ClassVar[float] = -math.inf
-    """The time of the most recent lock loss in this process."""
+    margin = 0.0
+    is_pinned = False
+    """True for a `with` statement outside a generator, which only its own thread or task can exit."""
+    lost_inner: Claim | None = None
+    """The most recently lost claim that this one surrounds."""
 
     def __init__(self, core: Core, terms: Terms, outer: Claim | None = None) -> None:
         super().__init__(core, Target(core.router, min(terms.paths)))  # the server routes by the smallest path
         self.terms, self.outer, self.result = terms, outer, None
-        self.host = current_host()
+        self.host, self.event_loop = current_host(), running_loop()
+        self.surrounding = (*open_surrounding(), *(outer.stack() if outer else ()))
         self.holding = Holding(terms)
         self.lost, self.ended = Latch(), Latch()
         self.nested_waiters: set[Claim] = set()
@@ -65,6 +74,8 @@ class Claim(Call[None]):
         try:
             await self.acquire()
         except Error as error:
+            if isinstance(error, NotAcquired) and self.terms.deadlock_advice:
+                error = Deadlock(f"{error}; {self.terms.deadlock_advice}", "deadlock")
             self.fail(type(error)(f"{self.terms.paths[0]}: {error}", error.reason))
         self.core.unqueued.leave(self)
         if not self.stopped:
@@ -75,20 +86,26 @@ class Claim(Call[None]):
         intact = await self.release()
         # A grant that ended before it could expire was force-released during the work.
         if not intact and self.granted and min(self.holding.validity(), self.holding.hold_left()) > 0:
-            self._loss.setdefault(None, (*(self.holding.must_stop or ("it was force-released", "broken")), Span()))
+            self._record_loss((*(self.holding.must_stop or ("it was force-released", "broken")), Span()))
             self.lost.set()
+        self.surrounding, self.lost_inner = (), None
         self.core.calls.discard(self)
         self.ended.set()
 
     async def _hold(self) -> None:
-        """Waits until the work stops or the margin elapses after a loss."""
+        """Waits until the work stops. Unless a block is still open, a loss limits the wait to the margin."""
         changed = self.holding.changed
         while not self.problem():
             await changed.wait(min(self.holding.left() - self.margin, _MAX_SLEEP))
         end = now() + self.margin
-        while not self.stopped and now() < end:
-            await changed.wait(end - now())
+        while not self.stopped and (self.in_block or now() < end):
+            await changed.wait(_MAX_SLEEP if self.in_block else end - now())
         self.stopped = True
+        self.core.holder_stopped.notify()
+
+    def is_in_use(self) -> bool:
+        """Reports whether the locks will stay held until the application acts."""
+        return not self.stopped and (self.in_block or not self.lost.is_set)
 
     def check_breaker(self) -> None:
         """Fails fast during an outage, unless the caller's wait is at least the request timeout."""
@@ -97,8 +114,8 @@ class Claim(Call[None]):
             raise Unavailable(f"cluster unavailable (circuit breaker is open): {link.describe()}", "circuit_open")
 
     async def wait_for_turn(self) -> None:
-        """Waits until the server has queued or decided all earlier requests for the same paths."""
-        self.core.unqueued.enter(self, self.terms.paths)
+        """Waits until the server has queued or decided the earlier requests that this one must not overtake."""
+        self.core.unqueued.enter(self, self.terms.paths, shared=self.terms.shared)
         while not self.stopped and self.core.unqueued.blocker(self):
             if self.outer and self._delayed_at().rejection:
                 return  # the blocker is waiting for a move, which may be waiting for the outer grant
@@ -164,8 +181,8 @@ class Claim(Call[None]):
             self._lose("its hold limit was reached", "hold_expired")
         elif left <= self.margin:
             self._lose("it could not be extended in time", "not_extended")
-        if self._loss and self._loss[None][1] != "canceled":  # prevent cascading losses
-            Claim.loss_reported_at = now()
+        elif self.core.closing and self.granted:
+            self._lose("the client is closed", "closed")
         return self._error(*self._loss[None][:2]) if self._loss else None
 
     def problem(self) -> LockLost | None:
@@ -178,9 +195,14 @@ class Claim(Call[None]):
             return 0.0
         return min(self.holding.left(), self._loss[None][2].left() if lost else math.inf)
 
+    def _record_loss(self, loss: tuple[str, str, Span]) -> bool:
+        """Returns whether this is the first loss."""
+        for claim in () if self._loss else self.surrounding:
+            claim.lost_inner = self
+        return self._loss.setdefault(None, loss) is loss
+
     def _lose(self, why: str, reason: str) -> None:
-        loss = why, reason, Span(min(self.margin, self.holding.left()))
-        if self.stopped or self._loss.setdefault(None, loss) is not loss:
+        if self.stopped or not self._record_loss((why, reason, Span(min(self.margin, self.holding.left())))):
             return
         if self.core.inherited():
             return  # the parent still holds its locks, so don't run its callbacks
@@ -199,6 +221,7 @@ class Claim(Call[None]):
         def call_on_lost() -> None:
             try:
                 if on_lost and not self.core.inherited():  # a pending greenlet survives a fork
+                    surrounding.set((*self.surrounding, self))
                     on_lost(loss)
             except Exception:
                 logger.exception("on_lost callback for %s failed", self.terms.paths[0])

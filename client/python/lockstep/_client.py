@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import os
-import signal
 import sys
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 from typing import Any, TypeVar, Union
 
 from . import _native, _rate, _reads, _runs
+from ._blocks import avoid_frozen_loop, wait_for_close
 from ._config import Config, Finder
 from ._core import Call, Core
 from ._errors import Closed, LockLost, Unavailable
@@ -125,8 +124,8 @@ class Client:
             value: A value to store in the first lock while it is held.
             link: An HTTP(S) URL for your job or trace, shown to other users while you hold the locks.
             reentrant: If an outer grant already holds the locks, reuse that grant and its options.
-            within: The outer grant. Defaults to the enclosing `with` block in this thread or task.
-            detached: Ignore enclosing blocks.
+            within: The outer grant. For a `with` statement, it defaults to the enclosing `with` in this thread or task.
+            detached: Ignore enclosing blocks, and wait for their locks if necessary.
             on_lost: Called once, in a separate thread or greenlet, if the locks are lost.
         """
         check_flags(reentrant=reentrant, detached=detached)
@@ -273,14 +272,14 @@ class Client:
     async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
         """Acquires exclusive locks on behalf of another process, which must call `adopt` with the secret within `ttl`."""
         with AcquireSpan(Terms(check_paths(path, *more), {}, check_wait(wait), link=check_link(link))) as terms:
-            request = LeaseRequest(self._running(), terms, seconds("ttl", ttl, 1, 30 * DAY))
+            request = LeaseRequest(self._running(), avoid_frozen_loop(terms), seconds("ttl", ttl, 1, 30 * DAY))
             await request.wait()
             return request.keep()
 
     acquire_lease = blocking(acquire_lease_async)
 
     def adopt(self, secret: str, *, margin: Seconds | None = None, on_lost: OnLost | None = None) -> Lock:
-        """Returns a Lock that takes over a lease and renews it until released.
+        """Returns a Lock that takes over a lease, sets its TTL to this client's, and renews it until released.
 
         Acquiring it raises LockLost if the lease is no longer held. A lease can only be adopted once, and later
         attempts raise NotAcquired with the reason "adopted".
@@ -289,35 +288,20 @@ class Client:
             raise TypeError("the lease secret must be a str")
         check_callback(on_lost)
         margin = None if margin is None else seconds("margin", margin, 0, self._ttl / 2)
-        return Lock(self._running, Terms(("the lease",), {}, margin=margin, detached=True, on_lost=on_lost, secret=secret))
+        return Lock(self._running, Terms(("the lease",), {}, margin=margin, on_lost=on_lost, secret=secret))
 
     async def close_async(self) -> None:
-        """Signals all holders to stop, and releases their locks once they stop or their margins elapse. Other calls raise Closed."""
-        self._closed_in = os.getpid()
-        if core := self._core:
-            await core.closed.wait_async(core.close())
+        """Reports all locks as lost, and waits up to one margin for their holders, but not for the caller's own blocks.
+
+        Grants from `acquire` are released after their margin. Open blocks keep their locks, and the client finishes
+        closing in the background when the last one exits. Other calls raise Closed.
+        """
+        self._closed_in, core = os.getpid(), self._core
+        if core and not core.inherited():
+            core.close()
+            await wait_for_close(core)
 
     close = blocking(close_async)
-
-    def close_on_sigterm(self) -> None:
-        """Installs a SIGTERM handler that closes the client and then runs the previous handler. Call it from the main thread."""
-        before = signal.getsignal(signal.SIGTERM)
-
-        def handle(number: int, _: object) -> None:
-            signal.signal(number, signal.SIG_DFL if before is None else before)
-            self._closed_in, core, pending = os.getpid(), self._core, [number]
-
-            def resend() -> None:
-                with suppress(IndexError):
-                    os.kill(os.getpid(), pending.pop())
-
-            if core and not core.inherited():  # don't block, because the main thread may be holding a lock
-                core.closed.listen(resend)
-                core.close()
-            else:
-                resend()
-
-        signal.signal(signal.SIGTERM, handle)
 
     def __enter__(self) -> Client:
         return self

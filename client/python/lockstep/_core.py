@@ -9,7 +9,7 @@ import os
 import sys
 import threading
 import traceback
-from bisect import insort
+from bisect import bisect_left, insort
 from collections.abc import Awaitable, Callable
 from typing import Any, Generic, TypeVar
 from weakref import WeakValueDictionary
@@ -20,7 +20,7 @@ from ._config import Config
 from ._errors import Closed, Error, copy_error
 from ._host import THREADS, Host, Latch, current_host
 from ._link import Link, Wanted
-from ._loop import Loop, Semaphore, Task, sleep
+from ._loop import Loop, Semaphore, Signal, Task, sleep
 from ._router import Router, Target
 from ._session import Session
 from ._subscription import WatchStream
@@ -29,6 +29,7 @@ from ._tls import Certificates
 T = TypeVar("T")
 
 RELEASE_TIMEOUT = 2.0
+CLOSE_TIMEOUT = RELEASE_TIMEOUT + 0.5
 _MAX_HOST_BYTES = 64
 _MAX_SLICE = 3.0
 _PAUSE = 1.0
@@ -43,12 +44,13 @@ class Call(Generic[T]):
     """Work for the background thread. The caller keeps its own deadline, in case that thread is stuck."""
 
     granted = False
-    margin = 0.0
+    in_block = False
+    """True until the block that made the call exits. The client does not release its locks before then."""
     result: T
 
     def __init__(self, core: Core, target: Target) -> None:
         self.core, self.target = core, target
-        self.number, self.began = next(_call_numbers), now()
+        self.number, self.began, self.thread = next(_call_numbers), now(), _native.thread_id()
         self.done = Latch()
         self.error: Error | None = None
         self.stopped = False
@@ -116,34 +118,49 @@ class Call(Generic[T]):
 
 
 class Queues:
-    """A local queue for each path, in call order. Only the first call in each queue may proceed."""
+    """A local queue for each path, in call order. A call waits for all earlier ones, except that shared calls pass each other."""
 
     def __init__(self) -> None:
-        self._queues: dict[str, list[Call[Any]]] = {}
-        self._paths: dict[Call[Any], tuple[str, ...]] = {}
+        self._all: dict[str, list[Call[Any]]] = {}
+        self._unshared: dict[str, list[Call[Any]]] = {}
+        self._entries: dict[Call[Any], tuple[tuple[str, ...], bool]] = {}
 
-    def enter(self, call: Call[Any], paths: tuple[str, ...]) -> None:
-        if call not in self._paths:
-            self._paths[call] = paths
+    def enter(self, call: Call[Any], paths: tuple[str, ...], *, shared: bool = False) -> None:
+        if call not in self._entries:
+            self._entries[call] = paths, shared
             for path in paths:
-                insort(self._queues.setdefault(path, []), call)
+                for queues in (self._all,) if shared else (self._all, self._unshared):
+                    insort(queues.setdefault(path, []), call)
 
     def leave(self, call: Call[Any]) -> None:
-        for path in self._paths.pop(call, ()):
-            queue = self._queues[path]
-            queue.remove(call)
+        paths, shared = self._entries.pop(call, ((), False))
+        for path in paths:
+            queue = self._all[path]
+            index = _remove(self._all, path, call)
+            if not shared and _remove(self._unshared, path, call) == 0:
+                while index < len(queue) and self._entries[queue[index]][1]:  # the shared calls that it delayed
+                    queue[index].wake()
+                    index += 1
             if queue:
                 queue[0].wake()
-            else:
-                del self._queues[path]
 
     def blocker(self, call: Call[Any]) -> Call[Any] | None:
         """Returns an earlier call that this one is waiting for, if any. Safe in any thread."""
-        for path in self._paths.get(call, ()):
-            front = self._queues.get(path, [])[:1]
+        paths, shared = self._entries.get(call, ((), False))
+        for path in paths:
+            front = (self._unshared if shared else self._all).get(path, [])[:1]
             if front and front[0] < call:
                 return front[0]
         return None
+
+
+def _remove(queues: dict[str, list[Call[Any]]], path: str, call: Call[Any]) -> int:
+    """Removes a call from a queue, and returns its former index."""
+    index = bisect_left(queues[path], call)
+    del queues[path][index]
+    if not queues[path]:
+        del queues[path]
+    return index
 
 
 class _Budget:
@@ -174,7 +191,7 @@ class Core:
         self.pollers: WeakValueDictionary[tuple[str, ...], Semaphore] = WeakValueDictionary()
         """Limits how many waits poll the same rate limiters."""
         self.closing = False
-        self.closed = Latch()
+        self.closed, self.holder_stopped = Latch(), Signal()
         self.may_explain, self.may_warn = _Budget().take, _Budget().take
         self._pid = os.getpid()
         self._sessions: dict[Link, Session] = {}
@@ -219,17 +236,14 @@ class Core:
         for call in self.calls.copy():
             call.wake()
 
-    def _holders(self) -> list[Call[Any]]:
+    def holders(self) -> list[Call[Any]]:
         return [call for call in self.calls.copy() if call.granted and not call.stopped]
 
-    def close(self) -> float:
-        """Starts shutting down and returns the maximum time needed in seconds, including the holders' margins."""
-        if self.inherited():
-            return 0
+    def close(self) -> None:
+        """Starts shutting down. The sessions stay alive until the last holder has stopped."""
         if not self.closing:
             self.closing = True
             self.post(lambda: self.loop.spawn(self._close()))
-        return max((call.margin for call in self._holders()), default=0) + RELEASE_TIMEOUT + 0.5
 
     def _interrupt(self, why: str, reason: str) -> None:
         for call in self.calls.copy():
@@ -237,8 +251,8 @@ class Core:
 
     async def _close(self) -> None:
         self._interrupt("the client is closed", "closed")
-        while self._holders():
-            await sleep(0.01)
+        while self.holders():
+            await self.holder_stopped.wait()
         end, pending = now() + RELEASE_TIMEOUT, set(self._sessions.values())
 
         async def end_session(session: Session) -> None:
@@ -264,7 +278,8 @@ class Core:
         """uWSGI forks without running Python's fork hooks, and the worker hangs if another thread was waiting for the GIL."""
         uwsgi = sys.modules.get("uwsgi")
         if uwsgi and uwsgi.worker_id() == 0 and not uwsgi.mule_id() and all(call.stopped for call in self.calls.copy()):
-            self.closed.wait(self.close(), THREADS)
+            self.close()
+            self.closed.wait(CLOSE_TIMEOUT, THREADS)
             Latch().wait(0.01, THREADS)  # let the thread finish
 
     def disown(self, *, just_forked: bool) -> None:
@@ -284,10 +299,11 @@ class Core:
         if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].active_children():  # its exit hook may run later
             alone = False
         for call in self.calls.copy():
-            if alone or not call.granted:
+            if not call.granted or (alone and (not call.in_block or call.thread == _native.thread_id())):
                 call.stop()
-        if not self._holders():
-            self.closed.wait(self.close(), THREADS)
+        if not self.holders():
+            self.close()
+            self.closed.wait(CLOSE_TIMEOUT, THREADS)
             return
         end = now() + RELEASE_TIMEOUT
         while now() < end and any(call.stopped for call in self.calls.copy()):

@@ -95,8 +95,9 @@ class Grant:
     set_value = blocking(set_value_async)
 
     async def extend_async(self, hold: Seconds) -> None:
-        """Extends the hold limit to at least the given time from now. Only needed for grants acquired with `hold`."""
+        """Extends the hold limit to at least the given time from now. Raises LockLost if the locks were lost."""
         claim, length = self._claim, seconds("hold", hold, 0.1, 30 * DAY)
+        self.check()
         await self._call(lambda wanted: claim.extend(length, wanted)).wait()
 
     extend = blocking(extend_async)

@@ -23,8 +23,8 @@ class Fence(NamedTuple):
 class Holding:
     """Shared by reentrant claims. Other threads may read it and set `must_stop`."""
 
-    def __init__(self, terms: Terms, owner: int = 0, validity: Callable[[], float] = lambda: math.inf) -> None:
-        self.terms, self.owner, self.validity = terms, owner, validity
+    def __init__(self, terms: Terms, owner: int = 0, margin: float = 0, validity: Callable[[], float] = lambda: math.inf) -> None:
+        self.terms, self.owner, self.margin, self.validity = terms, owner, margin, validity
         self.users = 1
         self.changed = Signal()
         self.sequence = 0

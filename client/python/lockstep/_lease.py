@@ -192,16 +192,19 @@ class Adoption(Claim):
         return response
 
     async def _renew(self) -> None:
+        """Continues after a loss or a close, because the server may still have the lease and the work may still be running."""
         due = Span(self.core.ttl / 6)
-        while not self.problem():
+        while not self.stopped and not self.holding.ended:
             await self.holding.changed.wait(_TICK)
             try:
                 if not due.left():
                     due = Span(due.length)
-                    await self._extend("Extend", self.target.link, lambda: not self.problem())
+                    await self._extend("Extend", self.target.link, self.wanted)
             except Error as error:
                 if error.reason == "revoked":
                     self.holding.revoke(str(error))
+                    await sleep(self.margin)
+                    self.stop()
                 elif error.reason in _ENDED:
                     self.holding.end(str(error), error.reason)
 

@@ -11,10 +11,10 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from types import FrameType
-from typing import Any, TypeVar, cast
+from typing import Any, NamedTuple, TypeVar, cast
 
 from ._acquire import SessionClaim
-from ._blocks import Block, current_caller, on_stack, opener
+from ._blocks import Block, Caller, avoid_frozen_loop, current_caller, on_stack, opener
 from ._claim import Claim
 from ._core import Core
 from ._errors import Error, LockLost, NotAcquired, Rejected, copy_error
@@ -48,18 +48,29 @@ def _as_current(grant: Grant) -> Iterator[None]:
         _decorated.reset(before)
 
 
-def _call_site() -> str:
-    frame = sys._getframe(1)
+class _Origin(NamedTuple):
+    """Where a call was made."""
+
+    site: str
+    caller: Caller
+    enclosing: list[Block]
+    """Innermost first."""
+
+
+def _origin() -> _Origin:
+    frame, caller = sys._getframe(1), current_caller()
     while frame.f_back and frame.f_globals.get("__package__") == __package__:
         frame = frame.f_back
-    return f"{frame.f_code.co_filename}:{frame.f_lineno}"
+    blocks = (block for block in dict.fromkeys([*caller.thread_blocks, *caller.blocks]) if not block.grant._released)
+    return _Origin(f"{frame.f_code.co_filename}:{frame.f_lineno}", caller, list(on_stack(blocks)))
 
 
 class Lock:
     """A lock that can be used with `with`, `async with`, or as a decorator. Threads and tasks that share it exclude each other.
 
     Exiting the block releases the locks. If they were lost, it raises LockLost unless the block raised another
-    exception. An `async with` block is also canceled when the locks are lost.
+    exception. An `async with` block is also canceled when the locks are lost. Neither a loss nor `Client.close`
+    releases the locks of an open block, except that a revocation is acknowledged after the margin.
     """
 
     def __init__(self, get_core: Callable[[], Core], terms: Terms, within: Grant | None = None) -> None:
@@ -79,18 +90,21 @@ class Lock:
     # These identify their caller before the coroutine starts, since wait_for and shield run it in another task.
 
     def acquire_async(self) -> Coroutine[Any, Any, Grant]:
-        """Acquires the locks and holds them until released. Later calls are not implicitly nested in this grant."""
-        return self._acquire_async(self._terms, _call_site(), self._mine())
+        """Acquires the locks and holds them until released, or until one margin after a loss.
+
+        It never nests implicitly. If it would wait for an enclosing block, it raises Deadlock: pass that grant as `within`.
+        """
+        return self._acquire_async(self._terms, _origin(), self._mine())
 
     def try_acquire_async(self) -> Coroutine[Any, Any, Grant | None]:
         """Acquires the locks without waiting. Returns None if they are unavailable."""
 
-        async def try_acquire_async(site: str, mine: list[Grant]) -> Grant | None:
+        async def try_acquire_async(origin: _Origin, mine: list[Grant]) -> Grant | None:
             with suppress(NotAcquired):
-                return await self._acquire_async(self._terms._replace(wait=0), site, mine)
+                return await self._acquire_async(self._terms._replace(wait=0), origin, mine)
             return None
 
-        return try_acquire_async(_call_site(), self._mine())
+        return try_acquire_async(_origin(), self._mine())
 
     def release_async(self) -> Coroutine[Any, Any, None]:
         """Releases the latest grant that this thread or task acquired through this object. Raises RuntimeError if there is none."""
@@ -108,32 +122,48 @@ class Lock:
         grants[:] = [grant for grant in grants if not grant._released]
         return grants
 
-    def _outer(self, core: Core) -> Claim | None:
-        """Returns the claim that a new call is nested in."""
-        if self._within:
-            outer = self._within._claim
-        else:
-            blocks = [] if self._terms.detached and self._terms.secret is None else current_caller().blocks.copy()
-            block = next(on_stack(block for block in blocks if block.grant._claim.core is core and not block.grant._released), None)
-            if not block:
-                return None
-            outer = block.grant._claim
+    def _outer(self, core: Core, enclosing: list[Block] | None = None) -> Claim | None:
+        """Returns the claim of `within`, or else of the innermost enclosing block."""
+        blocks = _origin().enclosing if enclosing is None else enclosing
+        implicit = (block.grant for block in blocks if block.grant._claim.core is core and not self._terms.detached)
+        grant = self._within or next(implicit, None)
+        if not grant:
+            return None
+        outer = grant._claim
         if loss := outer.loss():
             raise copy_error(loss)
         if outer.stopped or outer.core is not core:
             raise Rejected(f"the outer grant {outer.terms.paths[0]} was released, or belongs to another client", "invalid")
         return outer
 
-    async def _acquire_async(self, terms: Terms, site: str, keep_in: list[Grant]) -> Grant:
+    def _new_claim(self, terms: Terms, origin: _Origin, block: Block | None) -> Claim:
+        """Decides how a call is nested, and keeps it from waiting for locks that only its caller can release."""
+        core, caller = self._get_core(), origin.caller
+        statements = [other for other in origin.enclosing if other.caller is caller and not other.transferable]
+        outer = self._outer(core, statements if block and not block.transferable else [])
+        if outer and not self._within and any(other.grant._claim.outer is outer for other in caller.blocks.copy()):
+            outer = None  # its only child is a block that does not enclose this one, such as one in a suspended generator
+        if terms.secret is not None:
+            return Adoption(core, terms, outer)
+        nested_in = set(outer.stack() if outer else ())
+        own = [claim for other in origin.enclosing for claim in other.grant._claim.stack()]
+        own += caller.claims.copy().values() if terms.reentrant else ()
+        for claim in () if terms.detached else own:
+            if claim.core is core and claim not in nested_in and claim.is_in_use() and claim.terms.overlaps(terms):
+                advice = f"the caller already holds {claim.terms.paths[0]}: pass that grant as within=, or wait with detached=True"
+                return SessionClaim(core, terms._replace(wait=0, deadlock_advice=advice), outer)
+        return SessionClaim(core, avoid_frozen_loop(terms, nested_in), outer)
+
+    async def _acquire_async(self, terms: Terms, origin: _Origin, keep_in: list[Grant], block: Block | None = None) -> Grant:
         with AcquireSpan(terms) as traced:
-            core = self._get_core()
-            outer, explicit = self._outer(core), bool(self._within)
-            claim = SessionClaim(core, traced, outer, explicit=explicit) if terms.secret is None else Adoption(core, traced, outer)
-            claim.client = self._get_core
+            claim, claims = self._new_claim(traced, origin, block), origin.caller.claims
+            claim.client, claim.in_block, claim.is_pinned = self._get_core, bool(block), bool(block and block.is_pinned)
             try:
-                core.submit(claim, claim.run)
+                claim.core.submit(claim, claim.run)
+                claims[claim.number] = claim
+                claim.ended.listen(functools.partial(claims.pop, claim.number, None))
                 await claim.wait()
-                grant = Grant(claim, site)
+                grant = Grant(claim, origin.site)
                 grant.check()
                 keep_in.append(grant)
                 return grant
@@ -163,21 +193,9 @@ class Lock:
         return min(reversed(found), key=lambda block: (not block.grant.lost, block.caller is not current_caller()))
 
     def _close(self, block: Block, error: BaseException | None) -> bool:
-        """Ends a block, and returns whether its release has started. It is idempotent.
-
-        A block that fails after a loss may have left threads running, so its locks are not released
-        until the margin has elapsed.
-        """
-        for blocks in self._blocks, block.caller.blocks:
-            with suppress(ValueError):
-                blocks.remove(block)
-        claim = block.grant._claim
-        if error is not None and not claim.loss() and block.is_unwound_by_loss(error):
-            claim.interrupt("its block was interrupted because another lock was lost", "canceled")
-        if error is not None and claim.loss():
-            return False
-        claim.stop()
-        return True
+        with suppress(ValueError):
+            self._blocks.remove(block)
+        return block.close(error)
 
     # Ctrl-C and signal-based timeouts can raise at any point in these two methods.
 
@@ -185,7 +203,7 @@ class Lock:
         block = Block(sys._getframe().f_back or sys._getframe())
         acquired: list[Grant] = []
         try:
-            return self._open(block, self._acquire(self._terms, _call_site(), keep_in=acquired))
+            return self._open(block, self._acquire(self._terms, _origin(), acquired, block))
         except BaseException:
             if acquired:
                 block.grant = acquired[0]
@@ -208,7 +226,7 @@ class Lock:
 
     async def __aenter__(self) -> Grant:
         block = Block(sys._getframe().f_back or sys._getframe())
-        self._open(block, await self._acquire_async(self._terms, _call_site(), keep_in=[]))
+        self._open(block, await self._acquire_async(self._terms, _origin(), [], block))
         block.cancel_at_loss()
         return block.grant
 

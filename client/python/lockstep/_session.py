@@ -14,7 +14,7 @@ from ._errors import ConfigError, Denied, Error, Rejected, Unavailable, copy_err
 from ._holding import Holding
 from ._http import Json
 from ._link import CONNECTIONS, RPC_TIMEOUT, Link, Stream, Wanted
-from ._loop import Semaphore, Signal
+from ._loop import Semaphore, Signal, sleep
 from ._terms import Terms
 
 _WINDOW = 64
@@ -118,9 +118,9 @@ class Session:
                 return await self.send(method, body, urgent=True)
             await self._ended.wait(1)
 
-    def acquire(self, terms: Terms, owner: int, wait_until: float) -> Holding:
+    def acquire(self, terms: Terms, owner: int, wait_until: float, margin: float) -> Holding:
         """Starts a lock request. The caller must pass the result to `free`, whatever its outcome."""
-        holding = Holding(terms, owner, lambda: self.validity.left())
+        holding = Holding(terms, owner, margin, lambda: self.validity.left())
         self._holdings[holding] = None
 
         async def run() -> None:
@@ -172,6 +172,15 @@ class Session:
                     intact = False
         del self._holdings[holding]
         return intact
+
+    async def _revoke(self, holding: Holding, path: str, why: str) -> None:
+        """Reports a revocation, and acknowledges it after the margin unless the work has stopped. Other paths stay held."""
+        holding.revoke(why)
+        await sleep(holding.margin)
+        if self._grants.pop(holding.fences[path].token, None):
+            holding.end(why, "revoked")
+            with suppress(Error):  # the grant or the session has already ended
+                await self.insist("LockService/Release", holding.identify(path))
 
     async def end(self) -> None:
         """Closes the session and releases its locks, which must no longer be in use. Retries through outages, which pause expiry."""
@@ -337,7 +346,7 @@ class Session:
         elif kind == "wait_ended" and asking:
             self._end_wait(asking, event)
         elif kind == "revoking" and held:
-            held.revoke(_why(event))
+            self.link.loop.spawn(self._revoke(held, event["path"], _why(event)))
         elif kind == "grant_ended" and held:
             held.end(_why(event), word(event, "reason"))
         elif kind in ("session_expired", "session_ended", "session_gone"):
@@ -362,7 +371,7 @@ class Session:
             if token not in grants:
                 holding.end("it was lost while the client was disconnected", "not_holder")
             elif "revocation" in grants[token]:
-                holding.revoke("it is being revoked")
+                self.link.loop.spawn(self._revoke(holding, grants[token]["path"], "it is being revoked"))
 
 
 def _request(terms: Terms, wait_until: float) -> Json:

@@ -33,10 +33,8 @@ class Terms(NamedTuple):
     trace_header: str = ""
     secret: str | None = None
     """The lease to adopt."""
-
-    @property
-    def exclusive(self) -> bool:
-        return self.mode.get("mode") == "MODE_EXCLUSIVE"
+    deadlock_advice: str = ""
+    """If set, waiting could deadlock, so the call fails with this advice unless the locks are available."""
 
     @property
     def shared(self) -> bool:
@@ -45,7 +43,7 @@ class Terms(NamedTuple):
     def covers(self, other: Terms) -> bool:
         """Reports whether a grant with these terms allows everything that the other request asks for."""
         same_kind = all(self.mode.get(key) == other.mode.get(key) for key in ("mode", "of"))
-        enough = self.exclusive or (same_kind and self.mode.get("permits", 0) >= other.mode.get("permits", 0))
+        enough = self.mode.get("mode") == "MODE_EXCLUSIVE" or (same_kind and self.mode.get("permits", 0) >= other.mode.get("permits", 0))
         return enough and set(other.paths) <= set(self.paths)
 
     def overlaps(self, other: Terms) -> bool:

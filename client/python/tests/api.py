@@ -20,7 +20,7 @@ import traceback
 import unittest
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from datetime import datetime, timezone
 from multiprocessing.pool import ThreadPool
 from pathlib import Path
@@ -43,6 +43,11 @@ def free(path: str) -> bool:
             return True
     except NotAcquired:
         return False
+
+
+def enter(request: lockstep.Lock) -> None:
+    with request:
+        pass
 
 
 def eventually(condition: Callable[[], object]) -> None:
@@ -274,10 +279,9 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
 
     def is_nested(self) -> bool:
         """Reports whether a call shares the owner that holds self.path."""
-        grant = lock(self.path + "/below").try_acquire()
-        if grant:
-            grant.release()
-        return grant is not None
+        with suppress(NotAcquired), lock(self.path + "/below", wait=0):
+            return True
+        return False
 
     def test_only_the_thread_of_a_block_is_nested(self) -> None:
         async def in_a_task() -> bool:
@@ -285,7 +289,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
 
         with lock(self.path):
             self.assertTrue(self.is_nested())
-            self.assertRaisesRegex(Deadlock, "would wait for itself", lock(self.path).acquire)
+            self.assertRaisesRegex(Deadlock, "would wait for itself", enter, lock(self.path))
             self.assertFalse(asyncio.run(in_a_task()))
             self.assertFalse(asyncio.run(asyncio.to_thread(self.is_nested)))
         bare = lock(self.path).acquire()
@@ -303,11 +307,11 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
             grant = stack.enter_context(outer)
             for_worker = stack.pop_all()
         with for_worker:
-            self.assertRaisesRegex(Deadlock, "within=", below.acquire)
+            self.assertRaisesRegex(Deadlock, "within=", enter, below)
             lock(self.path + "/below", within=grant, wait=0).acquire().release()
             with lock(self.path + "-other") as other:
                 self.assertRaises(Deadlock, lock(self.path + "/below", within=other).acquire)
-                self.assertRaisesRegex(Deadlock, "within=", below.acquire)
+                self.assertRaisesRegex(Deadlock, "within=", enter, below)
         outer.__enter__()
         self.assertFalse(self.is_nested())
         outer.__exit__(None, None, None)
@@ -418,12 +422,84 @@ child.join()
     def test_reentrant(self) -> None:
         shared = lock(self.path, reentrant=True)
         with shared as outer:
-            self.assertRaisesRegex(lockstep.Rejected, "margin", lock(self.path, reentrant=True, margin=10).acquire)
+            self.assertRaisesRegex(lockstep.Rejected, "margin", enter, lock(self.path, reentrant=True, margin=10))
             with shared as inner:
                 self.assertEqual(inner.token, outer.token)
             self.assertFalse(free(self.path))
             outer.check()
         self.assertTrue(free(self.path))
+
+    def test_bare_grants_never_nest_implicitly(self) -> None:
+        async def in_a_task() -> None:
+            await asyncio.wait_for(lock(self.path, wait=5).acquire_async(), 30)
+
+        with lock(self.path) as outer, ExitStack() as stack:
+            for grant in [lock(f"{self.path}-{name}").acquire() for name in "ab"]:
+                stack.enter_context(lock(grant.path + "-stack"))
+                grant.release()
+            for request in lock(self.path, wait=5), lock(self.path, wait=5, reentrant=True), lock(self.path + "/a", wait=5):
+                self.assertRaisesRegex(Deadlock, "within=", request.acquire)
+                self.assertRaisesRegex(Deadlock, "within=", stack.enter_context, request)
+            self.assertRaisesRegex(Deadlock, "within=", asyncio.run, in_a_task())
+            with lock(self.path + "-detached", detached=True):
+                self.assertRaisesRegex(Deadlock, "within=", enter, lock(self.path, wait=5))
+            lock(self.path + "/a", within=outer).acquire().release()
+
+    def test_bare_reader_does_not_queue_behind_a_writer_of_its_caller(self) -> None:
+        reader = lock(self.path, shared=True, wait=5)
+        with ThreadPoolExecutor() as pool, reader:
+            reader.acquire().release()
+            pool.submit(enter, lock(self.path))
+            eventually(lambda: client.explain(self.path).waiters)
+            self.assertRaisesRegex(Deadlock, "within=", reader.acquire)
+
+    def test_interleaved_generators_under_an_unrelated_block(self) -> None:
+        def rows(path: str) -> Iterator[None]:
+            with lock(path, wait=5):
+                yield
+
+        with lock(self.path):
+            list(zip(rows(self.path + "-a"), rows(self.path + "-b")))
+            self.assertRaises(Deadlock, list, zip(rows(self.path + "/a"), rows(self.path + "/a")))
+
+    def test_reentrant_bare_grants(self) -> None:
+        shared = lock(self.path, reentrant=True, wait=5)
+        first = shared.acquire()
+        for request in shared, lock(self.path, reentrant=True, wait=5):
+            self.assertRaisesRegex(Deadlock, "within=", request.acquire)
+            self.assertRaisesRegex(Deadlock, "within=", enter, request)
+        lock(self.path, reentrant=True, within=first).acquire().release()
+        shared.release()
+        enter(shared)
+
+    async def test_plain_with_in_tasks(self) -> None:
+        async def handler(path: str) -> None:
+            with lock(path, wait=5):
+                await asyncio.sleep(0.01)
+
+        first, second, third = await asyncio.gather(*map(handler, [self.path, self.path, self.path + "-2"]), return_exceptions=True)
+        self.assertEqual((first, third), (None, None))
+        self.assertIn("async with", str(second))
+        command("acquire", self.path + "-remote", "--ttl=600s")  # its holder might be waiting for the first task
+        _, second = await asyncio.gather(handler(self.path), handler(self.path + "-remote"), return_exceptions=True)
+        self.assertIn("async with", str(second))
+
+    async def test_blocking_call_and_other_threads(self) -> None:
+        grant = await asyncio.to_thread(lockstep.Client().lock(self.path).acquire)
+        self.assertRaisesRegex(Deadlock, "async with", enter, lock(self.path, wait=5))
+        self.assertRaisesRegex(Deadlock, "async with", client.acquire_lease, self.path, ttl=5, wait=5)
+        grant.release()
+        entered = threading.Event()
+
+        @lock(self.path)
+        def work() -> None:
+            entered.set()
+            eventually(lambda: client.explain(self.path).waiters)
+
+        threading.Thread(target=work, daemon=True).start()
+        entered.wait()
+        with lock(self.path + "-own"):
+            lock(self.path).acquire().release()
 
     async def test_blocking_the_holder(self) -> None:
         grant = await asyncio.create_task(lock(self.path).acquire_async())
@@ -435,7 +511,7 @@ child.join()
     def test_reentry_after_a_loss(self) -> None:
         with self.assertRaises(LockLost), lock(self.path, hold=3):
             lock(self.path, detached=True).acquire().release()
-            self.assertRaises(LockLost, lock(self.path, reentrant=True).acquire)
+            self.assertRaises(LockLost, enter, lock(self.path, reentrant=True))
 
     def test_names_the_holder(self) -> None:
         with lockstep.Client(label="importer") as own, own.lock(self.path), self.assertLogs("lockstep") as logs:
@@ -468,12 +544,74 @@ child.join()
 
     def test_sigterm(self) -> None:
         self.program("""
-lockstep.client.close_on_sigterm()
-grant = lockstep.lock(path, margin=0.2).acquire()
-os.kill(os.getpid(), 15)
-threading.Event().wait()
-""", -signal.SIGTERM)
+import signal
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+grant = lockstep.lock(path + "/bare").acquire()
+with lockstep.lock(path + "/block"):
+    signal.raise_signal(signal.SIGTERM)
+    threading.Event().wait()
+""", 143)
         self.assertTrue(free(self.path))
+
+    def test_close_never_waits_for_its_caller(self) -> None:
+        for name, code in {
+            "with": "with own: pass",
+            "signal": "signal.signal(15, lambda *_: contextvars.Context().run(own.close)); signal.raise_signal(15)",
+            "task": "asyncio.run(own.close_async())",
+            "thread": "asyncio.run(asyncio.to_thread(own.close))",
+            "on_lost": "threading.Thread(target=own.close, daemon=True).start(); closed.wait()",
+        }.items():
+            self.program(f"""
+import asyncio, contextlib, contextvars, signal
+own, closed, path = lockstep.Client(ttl=6000), threading.Event(), path + "/{name}"
+with contextlib.suppress(lockstep.LockLost), own.lock(path, on_lost=lambda _: (own.close(), closed.set())) as grant:
+    {code}
+    assert grant.lost and not lockstep.lock(path).try_acquire()
+assert own._core.closed.wait(20)
+lockstep.lock(path, wait=0).acquire().release()
+""")
+
+    async def test_blocking_close_does_not_wait_for_other_tasks(self) -> None:
+        own, began = lockstep.Client(ttl=600), time.monotonic()
+        stack = AsyncExitStack()
+        grant = await asyncio.create_task(stack.enter_async_context(own.lock(self.path)))
+        own.close()
+        self.assertLess(time.monotonic() - began, 90)
+        self.assertTrue(grant.lost and not free(self.path))
+        with self.assertRaises(LockLost):
+            await stack.aclose()
+
+    def test_bare_timer_spares_a_reentrant_block(self) -> None:
+        own = lockstep.Client()
+        bare = own.lock(self.path, margin=0.1).acquire()
+        with self.assertRaises(LockLost), own.lock(self.path, reentrant=True, within=bare):
+            own.close()
+            time.sleep(0.5)
+            self.assertFalse(free(self.path))
+        self.assertTrue(free(self.path))
+
+    def test_revocation_spares_other_paths_of_a_block(self) -> None:
+        with self.assertRaises(LockLost), lock(self.path + "/a", self.path + "/b", margin=0.1):
+            command("release", self.path + "/a", "--force")
+            eventually(lambda: free(self.path + "/a"))
+            time.sleep(0.2)
+            self.assertFalse(free(self.path + "/b"))
+        self.assertTrue(free(self.path))
+
+    def test_revoked_lease_is_released_after_a_close(self) -> None:
+        own = lockstep.Client(ttl=12)
+        with self.assertRaises(LockLost), own.adopt(client.acquire_lease(self.path, ttl=600).secret, margin=0.1):
+            own.close()
+            time.sleep(0.5)
+            self.assertFalse(free(self.path))
+            with client.watch(self.path) as events:
+                next(event for event in events if event.kind == "current")
+                command("release", self.path, "--force")
+                self.assertNotIn("expired", next(event.reason for event in events if event.kind == "grant_ended"))
+
+    def test_adoption_uses_the_client_ttl(self) -> None:
+        with lockstep.Client(ttl=20).adopt(client.acquire_lease(self.path, ttl=600).secret) as grant:
+            self.assertLess(grant.remaining(), 20)
 
     async def test_election(self) -> None:
         with client.observe(self.path) as leaders:
@@ -510,6 +648,7 @@ threading.Event().wait()
         with client.adopt(lease.secret) as grant:
             self.assertEqual((grant.path, grant.token), (self.path, lease.token))
             self.assertRaises(Deadlock, lock(self.path + "/a", wait=1).acquire)
+            self.assertRaises(Deadlock, enter, lock(self.path + "/a", wait=1))
             first_end = grant.remaining() + time.monotonic()
             eventually(lambda: time.monotonic() + grant.remaining() > first_end + 1 or grant.lost)
         self.assertTrue(free(self.path))
@@ -684,12 +823,31 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
             raise KeyError
         self.assertEqual((free(self.path + "-outer"), free(self.path + "-unrelated")), (False, True))
 
+    async def test_loss_does_not_delay_unrelated_blocks(self) -> None:
+        own, entered = lockstep.Client(ttl=600), asyncio.Event()
+
+        async def work() -> None:
+            async with own.lock(self.path):
+                entered.set()
+                await asyncio.Event().wait()
+
+        task = asyncio.create_task(work())
+        await entered.wait()
+        unrelated = await own.lock(self.path + "-lost").acquire_async()
+        command("release", unrelated.path, "--force", "--now")
+        await unrelated.lost.wait_async()
+        task.cancel()
+        await asyncio.wait([task])
+        with self.assertRaises(LockLost), own.lock(self.path + "-2"):
+            unrelated.check()
+        self.assertTrue(free(self.path) and free(self.path + "-2"))
+
     def test_reentrant_block_that_a_loss_unwinds_keeps_its_margin(self) -> None:
         shared = lockstep.Client(ttl=600).lock(self.path, reentrant=True)
         with shared:
             with self.assertRaises(LockLost), shared, lock(self.path + "-lost") as lost:
                 command("release", lost.path, "--force", "--now")
-            self.assertRaisesRegex(lockstep.Rejected, "already has a nested call", shared.acquire)
+            self.assertRaisesRegex(lockstep.Rejected, "already has a nested call", enter, shared)
         self.assertFalse(free(self.path))
 
     def test_unwrapped_exception_group_releases(self) -> None:
@@ -708,7 +866,7 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
         with self.assertRaises(LockLost), own.lock(self.path) as outer, own.lock(self.path + "-inner") as inner:
             command("release", self.path, "--force", "--now")
             outer.lost.wait()
-            self.assertRaises(LockLost, own.lock(inner.path, reentrant=True).acquire)
+            self.assertRaises(LockLost, enter, own.lock(inner.path, reentrant=True))
 
     def test_loss_ends_a_deeply_nested_wait(self) -> None:
         busy = self.path + "-busy"
@@ -793,6 +951,20 @@ multiprocessing.get_context("fork").Process(target=work).start()
         self.program("""
 holds = threading.Event()
 threading.Thread(target=lambda: (lockstep.lock(path).acquire(), holds.set(), threading.Event().wait()), daemon=True).start()
+holds.wait()
+""")
+        self.assertFalse(free(self.path))
+
+    def test_exit_spares_a_block_in_a_callback(self) -> None:
+        self.program("""
+import logging
+logging.disable()
+holds = threading.Event()
+def on_lost(_):
+    with lockstep.lock(path):
+        holds.set()
+        threading.Event().wait()
+grant = lockstep.lock(path + "-lost", hold=2, margin=1, on_lost=on_lost).acquire()
 holds.wait()
 """)
         self.assertFalse(free(self.path))

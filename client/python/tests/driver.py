@@ -75,6 +75,8 @@ class Call:
     def run_blocking(self) -> None:
         try:
             with self.request() as grant:
+                if "closing" in self.args:
+                    self.client.close()
                 self.report_held(grant)
                 while job := self.thread_jobs.get():
                     job()
@@ -100,6 +102,9 @@ class Call:
         self.emit(f"lost {loss}")
 
     async def work(self, grant: lockstep.Grant) -> None:
+        if "closing" in self.args:
+            with suppress(asyncio.CancelledError):
+                await self.client.close_async()
         self.report_held(grant)
         while True:
             with suppress(asyncio.CancelledError):  # only `release` stops the work
@@ -165,8 +170,14 @@ class Call:
         return (await self.client.acquire_lease_async(self.paths[0], **self.options(ttl=float, wait=float))).secret
 
     async def op_once(self) -> int:
+        async def watch_for_loss(grant: lockstep.Grant) -> None:  # `once` has no on_lost option
+            await grant.lost.wait_async()
+            self.emit("lost the job's lock")
+
         async def job(grant: lockstep.Grant) -> None:
+            watcher = asyncio.create_task(watch_for_loss(grant))
             await self.work(grant)
+            watcher.cancel()
             if "fail" in self.args:
                 raise ValueError(f"run {lockstep.current_run_id()} fails")
 
