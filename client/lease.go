@@ -19,8 +19,9 @@ import (
 // does not need heartbeats and can outlive the client that acquired it. It lasts until it is released
 // or its TTL expires. A Lease is safe for concurrent use.
 //
-// A handle is not notified when another handle releases or adopts the lease. To hand off a lease, stop
-// working before passing on the secret, and have the receiver call [Client.AdoptLease].
+// A handle is not notified when another handle releases or adopts the lease, even in the same process,
+// and either can end the lease before HeldUntil. To hand off a lease, stop working before passing on
+// the secret, and have the receiver call [Client.AdoptLease].
 type Lease struct {
 	// client is used to locate the lease's cluster. It is nil if the cluster was known up front.
 	client *Client
@@ -62,9 +63,12 @@ func (c *Cluster) Lease(secret string) *Lease {
 	return l
 }
 
-// AdoptLease takes over the lease with the given secret and extends it like [Lease.Extend]. A lease can only be
-// adopted once, so a job that is delivered twice is processed by only one worker. After adoption, only the
-// returned handle can extend or release the lease. It is not extended automatically.
+// AdoptLease takes over the lease with the given secret. A lease can only be adopted once, so a job
+// that is delivered twice is processed by only one worker. After adoption, only the returned handle can
+// extend or release the lease.
+//
+// The lease then expires in ttl, even if it had more time left, and is not extended automatically. The
+// ttl must be between 1ms and 30 days, or 0 for the TTL that the lease was acquired with.
 //
 // Errors:
 //   - [ErrHeld] with [ReasonAdopted]: the lease was already adopted.
@@ -143,8 +147,9 @@ func (l *Lease) heldUntilLocked() time.Time {
 	return until(now, l.span.Remaining(now))
 }
 
-// Extend renews the lease for at least ttl from now. If ttl is 0, the original TTL is used. Extend
-// never shortens a lease or revives an expired one. HeldUntil remains accurate if Extend fails.
+// Extend renews the lease for at least ttl from now. If ttl is 0, it uses the TTL that the lease was
+// acquired or adopted with. Extend never shortens a lease or revives an expired one. HeldUntil remains
+// accurate if Extend fails.
 //
 // Errors:
 //   - [ErrLost]: the lease has ended, or this handle has already reported it as expired.

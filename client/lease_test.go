@@ -63,6 +63,20 @@ func TestLeaseHasOneAdopter(t *testing.T) {
 	})
 }
 
+func TestAdoptionShortensTheLease(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		ctx := t.Context()
+		producer, err := h.client.AcquireLease(ctx, client.LeaseRequest{Path: "/job", TTL: time.Hour})
+		require.NoError(t, err)
+		adopted, err := h.client.AdoptLease(ctx, producer.Secret(), 3*time.Second)
+		require.NoError(t, err)
+		require.NoError(t, adopted.Extend(ctx, 0))
+		assert.InDelta(t, 3, mono.Until(adopted.HeldUntil()).Seconds(), 0.2)
+		acquire(t, session(t, h.client), "/job", client.WithWait(4*time.Second))
+		assert.False(t, adopted.Held())
+	})
+}
+
 func TestLeaseValidityStartsAtSendTime(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		h.delay(time.Millisecond, 200*time.Millisecond)

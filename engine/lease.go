@@ -19,7 +19,8 @@ import (
 // leaseOwner is the only owner of each lease.
 const leaseOwner OwnerID = 1
 
-// lease holds the lease-specific fields of a session record. The requested TTL is stored in session.ttl.
+// lease holds the lease-specific fields of a session record. The TTL that it was acquired or
+// adopted with is stored in session.ttl.
 type lease struct {
 	// request and path are the fingerprint and primary path of the command that created the lease.
 	request uint64

@@ -8,10 +8,11 @@ import (
 
 	"lockstep/engine/authz"
 	"lockstep/engine/cow"
+	"lockstep/engine/logtime"
 )
 
 // ExtendLease extends a lease so that it expires no earlier than Hold from now. Like Extend, it never
-// shortens the lease. The principal needs the acquire permission on the locks.
+// shortens the lease, except when it adopts it. The principal needs the acquire permission on the locks.
 //
 //lockstep:command 25
 type ExtendLease struct {
@@ -20,12 +21,12 @@ type ExtendLease struct {
 	// Path and Token are optional preconditions. If set, the lease must have a matching grant.
 	Path  string
 	Token Token
-	// Hold is the new minimum TTL. It defaults to the lease's original TTL.
+	// Hold is the new minimum TTL. It defaults to the TTL that the lease was acquired or adopted with.
 	Hold time.Duration
 	// Nonce, if nonzero, prevents a retry from extending the lease again.
 	Nonce uint64
 	// Adopter is an optional random ID for the caller. The first extension that sets it adopts the
-	// lease, and later commands without the same ID are rejected.
+	// lease and sets its TTL to exactly Hold. Later commands without the same ID are rejected.
 	Adopter uint64
 }
 
@@ -80,7 +81,7 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 			return e.invalid("a lease without a TTL cannot be adopted, because it would outlive its adopter: acquire it with a TTL")
 		}
 		s = e.touchSession(s)
-		s.adopter = c.Adopter // adopt the lease even if the nonce turns out to be a duplicate
+		e.adoptLease(s, c.Adopter, cmp.Or(c.Hold, s.ttl)) // even if the nonce turns out to be a duplicate
 	}
 	if c.Nonce != 0 {
 		hash := sha256.Sum256(binary.BigEndian.AppendUint64(c.SecretHash[:], c.Nonce))
@@ -98,6 +99,21 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		e.prolong(s, l, g, cmp.Or(c.Hold, s.ttl))
 	}
 	return e.leased(s)
+}
+
+// adoptLease hands a lease to its adopter, and makes it expire exactly ttl from now. Shortening it is
+// safe because the sender has stopped using the locks, and the adopter has not been given an expiry
+// time yet. s must be writable.
+func (e *Engine) adoptLease(s *session, adopter uint64, ttl time.Duration) {
+	s.adopter = adopter
+	s.longestHold = max(s.longestHold, s.ttl)
+	s.ttl = ttl
+	until := logtime.Add(e.time, ttl)
+	for l, g := range e.grantsOf(s) {
+		if g.terms().until != until {
+			e.moveEnd(s, l, g, until)
+		}
+	}
 }
 
 func (e *Engine) releaseLease(c *ReleaseLease) Result {

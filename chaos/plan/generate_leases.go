@@ -52,7 +52,8 @@ func (d *generator) leases(r *rand.Rand) {
 				add(&Reuse{Acquire: random.OneIn(r, 3), Extend: !random.OneIn(r, 3), Release: random.OneIn(r, 2), HTTP: http})
 			}
 			if random.OneIn(r, 2) {
-				add(&Inherit{Keep: logTime(r, time.Millisecond, 200*time.Millisecond), HTTP: http})
+				// The TTL is usually shorter than the sender's, and sometimes expires during Keep.
+				add(&Inherit{TTL: a.Extend / 4, Keep: logTime(r, time.Millisecond, 200*time.Millisecond), HTTP: http})
 			}
 		}
 		d.plan.Workers = append(d.plan.Workers, w)

@@ -39,6 +39,8 @@ type Lease struct {
 // Inherit adopts a lease handed over by another worker, uses it for Keep, and releases it. It also attempts a
 // second adoption to simulate duplicate job delivery. A lease without a TTL is extended instead of adopted.
 type Inherit struct {
+	// TTL replaces the lease's remaining time. If it is zero, the lease's own TTL is used.
+	TTL  time.Duration
 	Keep time.Duration
 	HTTP bool
 }
@@ -68,7 +70,10 @@ func (a *Lease) fields() []planfield.Field {
 }
 
 func (a *Inherit) fields() []planfield.Field {
-	return []planfield.Field{planfield.Duration("keep", &a.Keep, 0, maxDuration, 0), planfield.Yes("http", &a.HTTP)}
+	return []planfield.Field{
+		planfield.Duration("ttl", &a.TTL, 0, maxDuration, 0), planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		planfield.Yes("http", &a.HTTP),
+	}
 }
 
 func (a *Reuse) fields() []planfield.Field {

@@ -88,12 +88,12 @@ func (l *httpLease) acquire(ctx context.Context) error {
 	return nil
 }
 
-func (l *httpLease) adopt(ctx context.Context) error {
+func (l *httpLease) adopt(ctx context.Context, ttl time.Duration) error {
 	l.adopter = fmt.Sprint("the adopter of call ", l.deps.NextOp())
 	sum := sha256.Sum256([]byte(l.adopter))
 	l.adopterID = binary.BigEndian.Uint64(sum[:])
-	command := history.Command{Kind: history.CommandExtendLease, Adopter: l.adopterID}
-	request := &lockstepv1.LeaseServiceAdoptRequest{Secret: l.use.Secret, Adopter: l.adopter}
+	command := history.Command{Kind: history.CommandExtendLease, Hold: ttl, Adopter: l.adopterID}
+	request := &lockstepv1.LeaseServiceAdoptRequest{Secret: l.use.Secret, TtlMs: ttlMs(ttl), Adopter: l.adopter}
 	response, sent, err := askLease[lockstepv1.LeaseServiceAdoptResponse](ctx, l, "Adopt", "" /* key */, request, command)
 	if err == nil {
 		l.learn(response, sent, response.ValidForMs)

@@ -148,8 +148,8 @@ func (w *worker) inherit(ctx context.Context, a *plan.Inherit) bool {
 	t = w.reopen(t, a.HTTP)
 	if duplicate := t; t.Call.Hold == 0 { // a lease without a TTL cannot be adopted
 		w.extendLease(ctx, t, 0)
-	} else if w.adoptLease(ctx, &t) {
-		w.adoptLease(ctx, &duplicate) // the reference model expects a rejection
+	} else if w.adoptLease(ctx, &t, wholeMs(a.TTL)) {
+		w.adoptLease(ctx, &duplicate, wholeMs(a.TTL)) // the reference model expects a rejection
 	}
 	w.holdLease(ctx, t, a.Keep, 0)
 	w.releaseLease(ctx, t)
@@ -197,11 +197,13 @@ func (w *worker) acquireLease(ctx context.Context, t *leaseUse, timeout time.Dur
 }
 
 // adoptLease adopts the lease and stores the new handle in t. The history records an adoption as an extension.
-func (w *worker) adoptLease(ctx context.Context, t *leaseUse) bool {
+func (w *worker) adoptLease(ctx context.Context, t *leaseUse, ttl time.Duration) bool {
 	ctx, cancel := w.withPatience(ctx, leaseTimeout)
 	defer cancel()
-	op := w.call(t.about(history.OpExtendLease))
-	l, err := w.requestAdoption(ctx, *t)
+	c := t.about(history.OpExtendLease)
+	c.Hold = ttl
+	op := w.call(c)
+	l, err := w.requestAdoption(ctx, *t, ttl)
 	if err != nil {
 		w.failed(op, history.OpExtendLease, err)
 		return false

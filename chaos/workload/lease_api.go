@@ -27,12 +27,12 @@ func (p *process) handleOn(t leaseUse) Lease {
 }
 
 // requestAdoption adopts a lease. It returns Go client errors, even over HTTP.
-func (p *process) requestAdoption(ctx context.Context, t leaseUse) (Lease, error) {
+func (p *process) requestAdoption(ctx context.Context, t leaseUse, ttl time.Duration) (Lease, error) {
 	if t.Call.HTTP {
 		l := &httpLease{httpClient: p.httpIn(t.Call.Cluster), use: t}
-		return l, l.adopt(ctx)
+		return l, l.adopt(ctx, ttl)
 	}
-	return p.client.AdoptLease(ctx, t.Secret, 0)
+	return p.client.AdoptLease(ctx, t.Secret, ttl)
 }
 
 // requestLease acquires a lease. It returns Go client errors, even over HTTP.

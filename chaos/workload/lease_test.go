@@ -16,7 +16,7 @@ func TestLeaseHandoffAndSecretReuse(t *testing.T) {
 		step c1/w1 think=5s lease locks=/b,/a:shared ttl=3s value=yes to=c2/w1
 		step c1/w1 lease locks=/b keep=1s extend=1s
 		worker c2/w1 rounds=1
-		step c2/w1 think=7s inherit keep=100ms
+		step c2/w1 think=7s inherit ttl=500ms keep=100ms
 		step c2/w1 think=100ms reuse acquire=yes extend=yes release=yes
 	`, func(w *world) {
 		w.start("c1")

@@ -23,7 +23,9 @@ func (s *Service) extendLease(c *history.Command) history.Result {
 	if c.Adopter != 0 && x.ttl == 0 {
 		return s.reject(history.ReasonInvalid)
 	}
-	x.lease.adopter = c.Adopter
+	if c.Adopter != x.lease.adopter {
+		s.adopt(x, c)
+	}
 	if c.Nonce != 0 {
 		if s.receiptOf(extensionHash(c)) != nil {
 			return s.leased(x)
@@ -37,6 +39,18 @@ func (s *Service) extendLease(c *history.Command) history.Result {
 		s.extend(x, &history.Command{Owner: g.owner, Path: g.lock.path, Token: g.token, Hold: cmp.Or(c.Hold, x.ttl)})
 	}
 	return s.leased(x)
+}
+
+// adopt gives a lease to its first adopter, whose TTL replaces the remaining time even if it is shorter.
+func (s *Service) adopt(x *session, c *history.Command) {
+	x.lease.adopter = c.Adopter
+	x.lease.longest = max(x.lease.longest, x.ttl)
+	x.ttl = cmp.Or(c.Hold, x.ttl)
+	for _, g := range x.grants {
+		if g.until != s.now+x.ttl {
+			s.moveEnd(g, s.now+x.ttl)
+		}
+	}
 }
 
 // releaseLease releases a lease. If the lease does not exist yet, it prevents a delayed acquire from

@@ -64,6 +64,27 @@ func TestOraclesAcceptLeases(t *testing.T) {
 	}
 }
 
+func TestAdoptionCancelsEarlierValidity(t *testing.T) {
+	relies := func(d time.Duration) *run {
+		r := newRun(t)
+		a, b := r.join("c1"), r.join("c2")
+		g := a.lease("a", time.Minute)
+		for _, hold := range []time.Duration{time.Second, time.Millisecond} { // only the first one shortens the lease
+			b.onLease(history.OpExtendLease, "a", history.Command{Kind: history.CommandExtendLease, Hold: hold, Adopter: 1})
+		}
+		r.record(history.Valid{
+			Client: "c2", Worker: "c2/w1", Session: g.Session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Held: true, For: d,
+		})
+		r.pass(time.Second)
+		r.tick()
+		return r
+	}
+	for _, o := range []oracle.Oracle{oracle.Witness, oracle.Validity, oracle.Held, oracle.Time, oracle.Porcupine{}.Oracle()} {
+		relies(974 * time.Millisecond).keeps(o)
+	}
+	relies(30*time.Second).breaks(oracle.Validity, "is guaranteed for at most")
+}
+
 func TestWitnessChecksHTTPResponseTimes(t *testing.T) {
 	told := func(waited, validFor time.Duration) *run {
 		r := leasing(t)

@@ -8,12 +8,14 @@ import (
 
 // checkLeaseValidity finds callers that overestimate a lease's validity, even if they release it in
 // time. The limit is the remaining time in the response, minus the allowed drift of both clocks. It
-// also finds callers that rely on a lease after attempting to release it.
+// also finds callers that rely on a lease after attempting to release it. A lease's first adoption
+// cancels the validity in all earlier responses, because it may shorten the lease.
 func checkLeaseValidity(log *history.Log, v *Assessment) {
 	r := log.Header().RatePercent / 100
 	// slowest converts true time to the slowest clock's time, which is used for the expiry times in promised.
 	slowest := func(at time.Duration) time.Duration { return time.Duration(float64(at) * (1 - r)) }
-	promised := map[uint64]deadline{}
+	type grant struct{ lease, token uint64 }
+	promised, adopted := map[grant]deadline{}, map[grant]bool{}
 	type use struct {
 		worker, path string
 		token        uint64
@@ -22,10 +24,20 @@ func checkLeaseValidity(log *history.Log, v *Assessment) {
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
-			for _, response := range e.Results {
+			for i, response := range e.Results {
+				if !hasGrants(response) || response.HoldRemaining == 0 {
+					continue
+				}
 				end := slowest(l.At) + time.Duration(float64(response.HoldRemaining)*(1-r)/(1+r))
-				if hasGrants(response) && response.HoldRemaining != 0 && end > promised[response.Session].at {
-					promised[response.Session] = deadline{l.Seq, end}
+				for _, granted := range response.Grants() {
+					g := grant{response.Session, granted.Token}
+					if i < len(e.Commands) && e.Commands[i].Adopter != 0 && !adopted[g] {
+						adopted[g] = true
+						delete(promised, g)
+					}
+					if end > promised[g].at {
+						promised[g] = deadline{l.Seq, end}
+					}
 				}
 			}
 		case history.Call:
@@ -33,7 +45,7 @@ func checkLeaseValidity(log *history.Log, v *Assessment) {
 				released[use{e.Worker, e.Path, e.Token}] = l.Seq
 			}
 		case history.Valid:
-			end, leased := promised[e.Session]
+			end, leased := promised[grant{e.Session, e.Token}]
 			if !leased || !e.Held {
 				continue
 			}

@@ -4109,20 +4109,22 @@ func (x *AcquireLease) GetClientKind() string {
 	return ""
 }
 
-// ExtendLease renews a lease. It never shortens a lease or adds an expiry to a lease without one. The
-// response is Leased.
+// ExtendLease renews a lease. It never adds an expiry to a lease without one, and only shortens a lease
+// when it adopts it. The response is Leased.
 type ExtendLease struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Secret []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	// Optional preconditions. The request fails unless the lease holds this path with this token.
 	Path  string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	// The new minimum duration, measured from now. If 0, the lease's original TTL is used.
+	// The new minimum duration, measured from now. Defaults to the TTL that the lease was acquired or
+	// adopted with.
 	HoldNs int64 `protobuf:"varint,4,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
 	// If nonzero, retries with the same nonce do not extend the lease again.
 	Nonce uint64 `protobuf:"fixed64,5,opt,name=nonce,proto3" json:"nonce,omitempty"`
 	// An optional random ID for the caller. The first extension that sets it adopts the lease, which
-	// must have a TTL. Later requests without the same ID are rejected with REASON_ADOPTED.
+	// must have a TTL, and sets its TTL to exactly hold_ns. Later requests without the same ID are
+	// rejected with REASON_ADOPTED.
 	Adopter       uint64 `protobuf:"varint,6,opt,name=adopter,proto3" json:"adopter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

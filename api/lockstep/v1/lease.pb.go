@@ -400,8 +400,8 @@ func (x *LeasedLock) GetFloor() uint64 {
 type LeaseServiceAdoptRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Secret string                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
-	// The new minimum TTL, in milliseconds from now. It defaults to the lease's original TTL and does
-	// not affect later extensions.
+	// The lease's new TTL, in milliseconds from now, even if it had more time left. A retry never shortens
+	// the lease. Defaults to the lease's original TTL.
 	TtlMs *uint32 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
 	// A random string of at least 16 bytes. Generate a new one for each adoption and reuse it for retries.
 	Adopter       string `protobuf:"bytes,5,opt,name=adopter,proto3" json:"adopter,omitempty"`
@@ -548,12 +548,13 @@ func (x *LeaseServiceAdoptResponse) GetLease() uint64 {
 type LeaseServiceExtendRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Secret string                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
-	// The new minimum TTL, in milliseconds from now. Defaults to the lease's original TTL.
+	// The new minimum TTL, in milliseconds from now. Defaults to the TTL that the lease was acquired or
+	// adopted with.
 	TtlMs *uint32 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
 	// Optional preconditions. The request fails unless the lease holds this path with this token.
 	Path  string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
-	// Required if the lease has been adopted. Otherwise, setting it adopts the lease.
+	// Required if the lease has been adopted. Otherwise, setting it makes this call act as Adopt.
 	Adopter       string `protobuf:"bytes,5,opt,name=adopter,proto3" json:"adopter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

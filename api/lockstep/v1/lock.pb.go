@@ -1897,8 +1897,8 @@ type SessionInfo struct {
 	// The session's recent request rate and source address.
 	RequestsPerSecond float64 `protobuf:"fixed64,17,opt,name=requests_per_second,json=requestsPerSecond,proto3" json:"requests_per_second,omitempty"`
 	Address           string  `protobuf:"bytes,18,opt,name=address,proto3" json:"address,omitempty"`
-	// True if this is a lease rather than a session. ttl_ns is then the original TTL, or 0 if the
-	// lease never expires.
+	// True if this is a lease rather than a session. ttl_ns is then the TTL that it was acquired or
+	// adopted with, or 0 if the lease never expires.
 	Lease bool `protobuf:"varint,19,opt,name=lease,proto3" json:"lease,omitempty"`
 	// The time until the lease expires, or 0 if it has no TTL or is still waiting.
 	RemainingNs int64 `protobuf:"varint,20,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"`
