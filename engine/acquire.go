@@ -288,6 +288,7 @@ func (e *Engine) indexWaiter(s *session, w *waiter) {
 	cow.Insert(&s.growing().waits, e.generation, w.id, w)
 	cow.Insert(&s.own.asking, e.generation, w.owner, w)
 	cow.Insert(&s.own.asked, e.generation, w.sequence, w)
+	s.countWaiter(w, 1)
 	if s.carries(w.owner) {
 		cow.Insert(&e.carriers, 0, w.id, w)
 	}

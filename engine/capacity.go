@@ -32,11 +32,14 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 			return e.exhausted(limitRequests)
 		}
 	}
+	freeWaits := int(e.limits.WaitsPerSession) - int(s.waiters) - len(s.endedWaits)
 	switch {
 	case int(s.grants+s.wanted)+len(w.requested) > int(e.limits.HoldingsPerSession):
 		return e.exhausted(limitHoldings)
-	case waits && int(s.waiters)+len(s.endedWaits) >= int(e.limits.WaitsPerSession):
+	case waits && freeWaits <= 0:
 		return e.exhausted(limitWaits)
+	case waits && s.mostWaitersOn(w.requested) >= freeWaits: // a hot lock leaves capacity for other locks
+		return e.exhausted(limitWaitsOnLock)
 	case waits && s.lease != nil && s.user.unclaimed >= e.limits.WaitingLeases():
 		return e.exhausted(limitLeases)
 	}

@@ -111,20 +111,28 @@ func (v *CapacityView) measureLocks(r capacity.Report) {
 }
 
 func (v *CapacityView) measureSessions(r capacity.Report) {
-	var locks, waiters capacity.Top
-	raise := func(top *capacity.Top, s *session, n int64) {
-		if n > top.Used {
-			*top = capacity.Top{Kind: "session", Name: strconv.FormatUint(uint64(s.id), 10), Used: n}
-		}
+	top := func(s *session, used int64) capacity.Top {
+		return capacity.Top{Kind: "session", Name: strconv.FormatUint(uint64(s.id), 10), Used: used}
 	}
+	var locks capacity.Top
+	maxWaits := int64(v.limits.WaitsPerSession)
+	r.ObserveShared(capacity.SessionWaiters, capacity.Top{}, 0, maxWaits, 1)
 	for _, s := range cow.All(&v.sessions) {
-		if s.lease == nil { // skip leases, which cannot acquire more locks
-			raise(&locks, s, int64(s.grants+s.wanted))
-			raise(&waiters, s, int64(s.waiters)+int64(len(s.endedWaits)))
+		if s.lease != nil { // skip leases, which cannot acquire more locks
+			continue
+		}
+		if n := int64(s.grants + s.wanted); n > locks.Used {
+			locks = top(s, n)
+		}
+		if waits := int64(s.waiters) + int64(len(s.endedWaits)); waits > 0 {
+			hottest := 0
+			for _, n := range cow.All(&s.own.waitsByPath) {
+				hottest = max(hottest, n)
+			}
+			r.ObserveShared(capacity.SessionWaiters, top(s, int64(hottest)), waits, maxWaits, 1)
 		}
 	}
 	r.Observe(capacity.SessionLocks, locks, int64(v.limits.HoldingsPerSession))
-	r.Observe(capacity.SessionWaiters, waiters, int64(v.limits.WaitsPerSession))
 }
 
 func (v *CapacityView) measureACL(r capacity.Report) {

@@ -20,6 +20,8 @@ type sessionIndex struct {
 	waits   cow.Tree[WaiterID, *waiter]
 	asking  cow.Tree[OwnerID, *waiter]
 	asked   cow.Tree[uint64, *waiter]
+	// waitsByPath counts the waiters for each requested lock.
+	waitsByPath cow.Tree[string, int]
 	// revocations maps pending revocation numbers to grant tokens.
 	revocations cow.Tree[uint64, Token]
 }
@@ -136,6 +138,7 @@ func newSessionIndex() *sessionIndex {
 		waits:       cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
 		asking:      cow.New[OwnerID, *waiter](cmp.Compare[OwnerID]),
 		asked:       cow.New[uint64, *waiter](cmp.Compare[uint64]),
+		waitsByPath: cow.New[string, int](strings.Compare),
 		revocations: cow.New[uint64, Token](cmp.Compare[uint64]),
 	}
 }
@@ -161,6 +164,33 @@ func (s *session) asks(owner OwnerID) bool {
 	}
 	_, asks := cow.Get(&s.own.asking, owner)
 	return asks
+}
+
+// countWaiter adds delta to the waiter count of each lock that w requests. s must be writable.
+func (s *session) countWaiter(w *waiter, delta int) {
+	for i := range w.requested {
+		path := w.requested[i].Path
+		switch n, found := cow.Get(&s.own.waitsByPath, path); {
+		case !found:
+			cow.Insert(&s.own.waitsByPath, s.generation, path, delta)
+		case n+delta == 0:
+			cow.Delete(&s.own.waitsByPath, s.generation, path)
+		default:
+			cow.Replace(&s.own.waitsByPath, s.generation, path, n+delta)
+		}
+	}
+}
+
+// mostWaitersOn returns the largest number of waiters that the session has on any of the given locks.
+func (s *session) mostWaitersOn(requested []LockRequest) (most int) {
+	if s.waiters == 0 {
+		return 0
+	}
+	for i := range requested {
+		n, _ := cow.Get(&s.own.waitsByPath, requested[i].Path)
+		most = max(most, n)
+	}
+	return most
 }
 
 // holdsBehind reports whether owner holds a lock in the same namespace that sorts after path.

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"maps"
+
 	"lockstep/engine/cow"
 	"lockstep/engine/logtime"
 )
@@ -25,7 +27,7 @@ func sessionsOwnWhatTheyHold(e *Engine, s *session) error {
 			return violated("token %d on %q is missing from the owner index", token, path)
 		}
 	}
-	wanted := 0
+	wanted, waitsByPath := 0, map[string]int{}
 	for id, w := range cow.All(&s.own.waits) {
 		if queued, found := cow.Get(&e.waiting, id); !found || queued != w || w.session != s.id {
 			return violated("waiter %d is not queued for %q", id, w.path())
@@ -37,6 +39,12 @@ func sessionsOwnWhatTheyHold(e *Engine, s *session) error {
 			return violated("waiter %d is not indexed under sequence %d", w.id, w.sequence)
 		}
 		wanted += len(w.requested)
+		for _, want := range w.requested {
+			waitsByPath[want.Path]++
+		}
+	}
+	if counted := maps.Collect(cow.All(&s.own.waitsByPath)); !maps.Equal(counted, waitsByPath) {
+		return violated("waiters by path are %v, counted %v", waitsByPath, counted)
 	}
 	if cow.Len(&s.own.asking) != int(s.waiters) || cow.Len(&s.own.asked) != int(s.waiters) ||
 		inline+cow.Len(&s.own.byOwner) != int(s.grants) || int(s.wanted) != wanted {

@@ -227,6 +227,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"SessionsOwnWhatTheyHold", "a request that is not found by its sequence", func(e *Engine) {
 			cow.Delete(&of(e, 2).own.asked, e.generation, firstWaiter(get(e, "/c")).sequence)
 		}},
+		{"SessionsOwnWhatTheyHold", "a waiter that is counted twice", func(e *Engine) { of(e, 2).countWaiter(firstWaiter(get(e, "/c")), 1) }},
 		{"SessionsOwnWhatTheyHold", "more wanted than asked for", func(e *Engine) { of(e, 3).wanted++ }},
 		{"RepliesInWindow", "acknowledged response", func(e *Engine) { of(e, 2).ackedThrough = 2 }},
 		{"RepliesInWindow", "a sequence beyond the last", func(e *Engine) { of(e, 3).replies = nil; of(e, 3).lastSequence = MaxSequence + 1 }},

@@ -122,6 +122,7 @@ type Limits struct {
 	// HoldingsPerSession limits the number of locks that a session is holding or waiting for.
 	HoldingsPerSession uint32
 	// WaitsPerSession limits the combined number of waiters and unacknowledged wait outcomes in one session.
+	// A lock can use only half of what the session's other locks have left.
 	WaitsPerSession uint32
 	// DuePerEntry is the maximum number of deadlines processed per entry.
 	DuePerEntry uint32
@@ -149,7 +150,7 @@ func (l *Limits) all() [8]*uint32 {
 
 // WaitingLeases returns the maximum number of waiting or unclaimed leases per principal. Each one
 // generates a command every few seconds.
-func (l Limits) WaitingLeases() uint32 { return (l.WaitsPerSession + 1) / 2 }
+func (l Limits) WaitingLeases() uint32 { return (l.WaitsPerSession + 3) / 4 }
 
 // Limiters returns the maximum number of active rate limiters. This limit and the following ones scale
 // with Locks but are tracked separately.
@@ -180,7 +181,7 @@ func DefaultLimits() Limits {
 		Locks:              2_000_000,
 		RequestsPerLock:    131_072,
 		HoldingsPerSession: 100_000,
-		WaitsPerSession:    4_096,
+		WaitsPerSession:    8_192,
 		DuePerEntry:        1_024,
 		FreedPerEntry:      1_024,
 		ValueBytes:         256 << 20,

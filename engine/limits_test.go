@@ -154,6 +154,22 @@ func TestLimitWaitsPerSession(t *testing.T) {
 	tr.fine(tr.do(&Acquire{Request: seen, Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 }
 
+func TestHotLockLeavesWaitsForOtherLocks(t *testing.T) {
+	tr := newTrial(t, func(l *Limits) { l.WaitsPerSession = 16 })
+	wait := func(path string, and ...LockRequest) Result {
+		r := tr.request(2)
+		return tr.do(&Acquire{Request: r, Owner: OwnerID(r.Sequence), Path: path, Mode: Exclusive, And: and, Wait: WaitForever})
+	}
+	for i, path := range []string{"/b", "/c", "/d"} {
+		tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: path, Mode: Exclusive}))
+		for range 8 >> i {
+			require.IsType(t, &Queued{}, wait(path))
+		}
+		tr.rejected(limitWaitsOnLock, wait(path))
+		tr.rejected(limitWaitsOnLock, wait("/a", LockRequest{Path: path, Mode: Exclusive}))
+	}
+}
+
 func TestLimitDuePerEntry(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.DuePerEntry = 3 })
 	for i := range 7 {

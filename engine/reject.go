@@ -27,6 +27,8 @@ const (
 	limitPriority = "priority"
 	limitRules    = "paths with custom rules"
 
+	limitWaitsOnLock = "waits per session for one lock"
+
 	limitLimiters     = "rate limiters"
 	limitRateReceipts = "recent rate limit requests"
 	limitRateWaiters  = "rate limit waiters"

@@ -52,6 +52,7 @@ func (e *Engine) dequeue(w *waiter) *session {
 	cow.Delete(&s.own.waits, e.generation, w.id)
 	cow.Delete(&s.own.asking, e.generation, w.owner)
 	cow.Delete(&s.own.asked, e.generation, w.sequence)
+	s.countWaiter(w, -1)
 	if _, carries := cow.Get(&e.carriers, w.id); carries {
 		cow.Delete(&e.carriers, 0, w.id)
 	}

@@ -136,7 +136,7 @@ func TestParseVersionTwo(t *testing.T) {
 		batch-linger=2ms round-linger=50ms round-again=250ms round-timeout=750ms
 		watch-events=65536 watch-bytes=33554432 watches-per-stream=1024 max-connections=16384
 		stop-timeout=10s sessions=100000 locks=2000000 requests-per-lock=131072
-		holdings-per-session=100000 waits-per-session=4096 due-per-entry=1024
+		holdings-per-session=100000 waits-per-session=8192 due-per-entry=1024
 		freed-per-entry=1024 moves-per-entry=0 defer-searches=no
 		value-bytes=268435456 connections=1 dial-timeout=3s request-timeout=10s silence-timeout=1s
 		backoff-min=20ms backoff-max=2s ttl=10s grace=default`), words)

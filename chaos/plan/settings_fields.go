@@ -91,7 +91,7 @@ func (s *Settings) commonFields() []planfield.Field {
 		planfield.Count("locks", &s.Locks, 1, 1<<24, 2_000_000),
 		planfield.Count("requests-per-lock", &s.RequestsPerLock, 1, 1<<17, 1<<17),
 		planfield.Count("holdings-per-session", &s.HoldingsPerSession, 1, 1<<20, 100_000),
-		planfield.Count("waits-per-session", &s.WaitsPerSession, 1, 1<<18, 4096),
+		planfield.Count("waits-per-session", &s.WaitsPerSession, 1, 1<<18, 8192),
 		planfield.Count("due-per-entry", &s.DuePerEntry, 1, 1<<20, 1024),
 		planfield.Count("freed-per-entry", &s.FreedPerEntry, 1, 1<<20, 1024),
 		planfield.Count("moves-per-entry", &s.MovesPerEntry, 8, 4096, 0),

@@ -128,6 +128,35 @@ func TestLongWaitLogsTheHolder(t *testing.T) {
 	})
 }
 
+func TestHotLockDoesNotBlockOtherWaits(t *testing.T) {
+	testenv.Slow(t, "starts 5,000 calls")
+	const queued, surplus = 4096, 904
+	run(t, func(s *scenario) {
+		c, other := s.open(""), s.open("")
+		hot, cold := other.Hold("lock /hot"), other.Hold("lock /cold")
+		calls := make([]*Call, queued+surplus)
+		for i := range calls {
+			calls[i] = c.Start("lock /hot")
+			c.Do("sync")
+		}
+		for _, call := range calls[queued:] {
+			require.Contains(s, call.Expect("error Exhausted"), "waits per session for one lock")
+		}
+		s.awaitWaiters("/hot", queued)
+
+		var others []*Call
+		for i := range 10 {
+			others = append(others, c.Start("lock /cold"))
+			s.awaitWaiters("/cold", i+1)
+		}
+		cold.Release()
+		hot.Release()
+		for _, call := range append(others, calls[:10]...) {
+			call.Held().Release()
+		}
+	})
+}
+
 func TestRequestsQueueInCallOrder(t *testing.T) {
 	run(t, func(s *scenario) {
 		net := s.newNetwork()

@@ -127,13 +127,23 @@ func (s *Service) limit(w *waiter, waits bool) history.Result {
 		return s.exhausted(limitHoldings)
 	case waits && len(x.waits)+len(x.outcomes) >= int(s.limits.WaitsPerSession):
 		return s.exhausted(limitWaits)
-	case waits && x.lease != nil && 2*s.unclaimed(x.principal) >= int(s.limits.WaitsPerSession):
+	case waits && x.hasHotLock(w, int(s.limits.WaitsPerSession)-len(x.waits)-len(x.outcomes)):
+		return s.exhausted(limitWaitsOnLock)
+	case waits && x.lease != nil && 4*s.unclaimed(x.principal) >= int(s.limits.WaitsPerSession):
 		return s.exhausted(limitLeases)
 	}
 	if limit := s.memoryFor(w, waits); limit != "" {
 		return s.exhausted(limit)
 	}
 	return s.overQuota(w, waits)
+}
+
+// hasHotLock reports whether the session already has at least limit waiters on one of w's locks.
+func (x *session) hasHotLock(w *waiter, limit int) bool {
+	return slices.ContainsFunc(w.requested, func(want history.LockRequest) bool {
+		sameLock := func(r history.LockRequest) bool { return r.Path == want.Path }
+		return len(those(x.waits, func(other *waiter) bool { return slices.ContainsFunc(other.requested, sameLock) })) >= limit
+	})
 }
 
 func (s *Service) reenter(g *grant) history.Result {

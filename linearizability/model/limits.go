@@ -93,13 +93,15 @@ const (
 	limitValues   = "bytes of values"
 	limitCharges  = "recent rate limit requests"
 	limitRules    = "paths with custom rules"
+
+	limitWaitsOnLock = "waits per session for one lock"
 )
 
 // DefaultLimits returns the limits to use when a history does not specify any.
 func DefaultLimits() history.Limits {
 	return history.Limits{
 		Sessions: 100_000, Locks: 2_000_000, RequestsPerLock: 131_072, HoldingsPerSession: 100_000,
-		WaitsPerSession: 4_096, DuePerEntry: 1_024, FreedPerEntry: 1_024, ValueBytes: 256 << 20, MovesPerEntry: 4_096,
+		WaitsPerSession: 8_192, DuePerEntry: 1_024, FreedPerEntry: 1_024, ValueBytes: 256 << 20, MovesPerEntry: 4_096,
 	}
 }
 

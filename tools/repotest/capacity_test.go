@@ -35,6 +35,7 @@ var limitChecks = map[string][]*capacity.Limit{
 	"limitRequests":     {capacity.LockRequests},
 	"limitHoldings":     {capacity.SessionLocks},
 	"limitWaits":        {capacity.SessionWaiters},
+	"limitWaitsOnLock":  {capacity.SessionWaiters},
 	"limitLeases":       {capacity.WaitingLeases},
 	"limitCount":        {capacity.Reentries},
 	"limitPlaces":       nil, // the size of one request
