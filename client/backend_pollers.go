@@ -28,7 +28,7 @@ type pollerGroup struct {
 func (p *pollers) enter(ctx context.Context, limits []*lockstepv1.RateLimit) (leave func(), admitted bool) {
 	var name []byte
 	for _, l := range limits {
-		name = fmt.Appendf(name, "%q%q", l.GetPath(), l.GetKey())
+		name = fmt.Appendf(name, "%q%q%d", l.GetPath(), l.GetKey(), l.GetPeriodNs())
 	}
 	g := p.count(string(name), 1)
 	select {

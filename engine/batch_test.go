@@ -81,15 +81,15 @@ func everyCommand() []Command {
 		&TransferRange{Request: r, Number: 5, Digest: 6},
 		&AcceptRange{Request: r, Range: rangeOf("/a"), Number: 5, Digest: 6, Recopies: 7, AllowLoss: true},
 		&CopyValues{Request: r, Range: rangeOf("/a"), Number: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}}},
-		&TakePermits{Principal: "p", RequestHash: [32]byte{7}, Wait: WaitForever, Withdraw: true, Limits: []RateLimit{
+		&TakePermits{Principal: "p", RequestHash: [32]byte{7}, Wait: WaitForever, Withdraw: true, Peek: true, Limits: []RateLimit{
 			{Path: "/a", Key: "k", Rate: 2, Period: time.Second, Burst: 4, Cost: 3},
 		}},
-		&ResetLimiter{Principal: "p", RequestHash: [32]byte{8}, Path: "/a", Key: "k"},
+		&ResetLimiter{Principal: "p", RequestHash: [32]byte{8}, Path: "/a", Key: "k", PeriodMs: 1000},
 		&StartRun{Principal: "p", Path: "/a", ID: "i", Token: 1, NonceHash: "n", Host: "h", StartTime: "t", Retry: true, RetentionMs: 5},
 		&FinishRun{Principal: "p", Path: "/a", ID: "i", NonceHash: "n", Outcome: RunFailed},
 		&DeleteRun{Principal: "p", Path: "/a", ID: "i", Token: 1},
 		&CopyValues{Request: r, Range: rangeOf("/a"), Values: []CopiedValue{
-			{Kind: RecordLimiter, Path: "/a", ID: "k", Bucket: &Bucket{Rate: 2, Period: time.Second, Used: 3, Fraction: 4}},
+			{Kind: RecordLimiter, Path: "/a", ID: "1000/k", Bucket: &Bucket{Rate: 2, Period: time.Second, Used: 3, Fraction: 4}},
 		}},
 	}
 }

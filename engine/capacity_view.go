@@ -37,10 +37,13 @@ func (v *CapacityView) Measure(r capacity.Report) {
 	v.measureBudget(r, capacity.ValueBytes, int(v.valueBytes), uint64(v.limits.ValueBytes), func(u *user) int { return u.ValueBytes })
 	v.measureBudget(r, capacity.Policies, cow.Len(&v.rules), MaxRules, func(u *user) int { return int(u.Rules) })
 	limiters, runs := v.recordTotals()
-	v.measureBudget(r, capacity.RateLimiters, limiters, v.limits.Limiters(), func(u *user) int { return int(u.Limiters) })
 	v.measureBudget(r, capacity.RunRecords, runs, v.limits.Runs(), func(u *user) int { return int(u.Runs) })
-	v.measureBudget(r, capacity.RateReceipts, v.rateReceipts.Len(), v.limits.RateReceipts(), func(u *user) int { return u.rateReceipts })
-	v.measureBudget(r, capacity.RateWaiters, v.rateWaiters, v.limits.RateWaiters(), func(u *user) int { return u.rateWaiters })
+	measureKeyed := func(l *capacity.Limit, used int, limit uint64, own func(*user) int) {
+		v.measureBudget(r, l, used, keyedShare(limit), own) // requests with a key are the first to be rejected
+	}
+	measureKeyed(capacity.RateLimiters, limiters, v.limits.Limiters(), func(u *user) int { return int(u.Limiters) })
+	measureKeyed(capacity.RateReceipts, v.rateReceipts.Len(), v.limits.RateReceipts(), func(u *user) int { return u.rateReceipts })
+	measureKeyed(capacity.RateWaiters, v.rateWaiters, v.limits.RateWaiters(), func(u *user) int { return u.rateWaiters })
 	if v.acl != nil {
 		v.measureACL(r)
 	}
@@ -71,7 +74,7 @@ func (v *CapacityView) measurePrincipals(r capacity.Report) {
 		observe(capacity.SessionQuota, u.Sessions, u.quota.Sessions)
 		observe(capacity.LockQuota, u.Grants+u.Wanted+u.Leftovers, u.quota.Locks)
 		observe(capacity.WaiterQuota, u.Waiters, u.quota.Waiters)
-		observe(capacity.LimiterQuota, u.Limiters, u.quota.Limiters)
+		observe(capacity.LimiterQuota, u.Limiters, keyedShare(u.quota.Limiters))
 		observe(capacity.RunQuota, u.Runs, u.quota.Runs)
 	}
 }
@@ -172,6 +175,6 @@ func (v *CapacityView) measureNamespace(r capacity.Report, namespace string) {
 	}
 	quota, spans := v.acl.QuotaIn(namespace), authz.Spans(namespace)
 	observe(capacity.NamespaceLockQuota, v.countLocks(namespace), quota.Locks)
-	observe(capacity.NamespaceLimiterQuota, v.countRecords(limiterBudget.kinds, spans...), quota.Limiters)
+	observe(capacity.NamespaceLimiterQuota, v.countRecords(limiterBudget.kinds, spans...), keyedShare(quota.Limiters))
 	observe(capacity.NamespaceRunQuota, v.countRecords(runBudget.kinds, spans...), quota.Runs)
 }

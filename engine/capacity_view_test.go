@@ -39,7 +39,7 @@ func TestCapacityWarnsBeforeRejections(t *testing.T) {
 		return &Acquire{Request: r, Owner: OwnerID(n + 2), Path: "/a/held", Mode: Exclusive, Wait: WaitForever}
 	}
 	permit := func(path string, n int) Command {
-		limit := RateLimit{Path: path, Rate: 1000, Period: time.Hour, Burst: 1000, Cost: 1}
+		limit := RateLimit{Path: path, Key: "k", Rate: 1000, Period: time.Hour, Burst: 1000, Cost: 1}
 		return &TakePermits{Principal: "a", RequestHash: [32]byte{byte(n), 1}, Limits: []RateLimit{limit}}
 	}
 	limiters := func(_ Request, _ Token, n int) Command { return permit(path(n), n) }

@@ -76,7 +76,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		r, _ := cow.Get(&e.records, key)
 		return e.touchRecord(r)
 	}
-	limiterKey := RecordKey{Kind: RecordLimiter, Path: "/a"}
+	limiterKey := LimiterID{Path: "/a", PeriodMs: 1000}.recordKey()
 	// leased switches to the withLeases state and returns one of its leases.
 	leased := func(e *Engine, n int) *session {
 		*e = *withLeases()

@@ -110,11 +110,11 @@ func (s *FilteredView) Leftovers(prefix string, after Leftover) iter.Seq2[Leftov
 	}
 }
 
-// Limiters yields the rate limiters at and below prefix with their creators, starting after the given path and key hash.
+// Limiters yields the rate limiters at and below prefix with their creators, starting after the given one.
 // It requires the admin permission on each path, because a key such as an email address can be guessed from its hash.
-func (s *FilteredView) Limiters(prefix, afterPath, afterHash string) iter.Seq2[RecordKey, string] {
-	after := RecordKey{RecordLimiter, afterPath, afterHash}
-	return func(yield func(RecordKey, string) bool) {
+func (s *FilteredView) Limiters(prefix string, last LimiterID) iter.Seq2[LimiterID, string] {
+	after := last.recordKey()
+	return func(yield func(LimiterID, string) bool) {
 		for _, span := range s.of.Readable(prefix) {
 			from := RecordKey{Kind: RecordLimiter, Path: span.From}
 			if from.compare(after) < 0 {
@@ -125,7 +125,7 @@ func (s *FilteredView) Limiters(prefix, afterPath, afterHash string) iter.Seq2[R
 					break
 				}
 				isVisible := s.of.May(authz.Admin, key.Path) && s.view.Routes().Serves(key.Path)
-				if key != after && isVisible && !yield(key, r.principal) {
+				if key != after && isVisible && !yield(key.limiterID(), r.principal) {
 					return
 				}
 			}

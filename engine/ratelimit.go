@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"lockstep/engine/authz"
@@ -22,12 +24,15 @@ type TakePermits struct {
 	Wait Waiting
 	// Withdraw removes the request from its queue without taking any permits.
 	Withdraw bool
+	// Peek reports whether the request would be allowed, without taking permits or creating limiters.
+	Peek bool
 }
 
-// RateLimit specifies a limiter, its settings and the number of permits to consume.
+// RateLimit specifies a limiter, its settings and the number of permits to consume. Path, Key and Period
+// identify the limiter.
 type RateLimit struct {
 	Path string
-	// Key is the hash of the caller's key.
+	// Key is the hash of the caller's key, or empty if there is none.
 	Key    string
 	Rate   uint64
 	Period time.Duration
@@ -54,6 +59,7 @@ type ResetLimiter struct {
 	RequestHash [32]byte
 	Path        string
 	Key         string
+	PeriodMs    uint64
 }
 
 // limiter is the state of a rate limiter. If no record exists for a limiter, its bucket is full.
@@ -65,7 +71,46 @@ type limiter struct {
 	waiters []rateWaiter
 }
 
-func (l *RateLimit) recordKey() RecordKey { return RecordKey{RecordLimiter, l.Path, l.Key} }
+// LimiterID identifies a rate limiter. It includes the period, because limits such as 10 per second and
+// 20 per day would otherwise refill each other's bucket.
+type LimiterID struct {
+	Path, Key string
+	PeriodMs  uint64
+}
+
+func (id LimiterID) recordKey() RecordKey {
+	return RecordKey{RecordLimiter, id.Path, strconv.FormatUint(id.PeriodMs, 10) + "/" + id.Key}
+}
+
+// limiterID is the inverse of LimiterID.recordKey.
+func (k RecordKey) limiterID() LimiterID {
+	period, key, _ := strings.Cut(k.ID, "/")
+	periodMs, _ := strconv.ParseUint(period, 10, 64) // validated before the record is stored
+	return LimiterID{Path: k.Path, Key: key, PeriodMs: periodMs}
+}
+
+// periodMsOf rounds a period up to the resolution of the HTTP API, so that all clients find the same limiter.
+func periodMsOf(period time.Duration) uint64 {
+	return uint64((period + time.Millisecond - 1) / time.Millisecond)
+}
+
+func (l *RateLimit) id() LimiterID {
+	return LimiterID{Path: l.Path, Key: l.Key, PeriodMs: periodMsOf(l.Period)}
+}
+
+// keyedShare returns how much of a limit or quota can be in use before requests with a key are rejected.
+// End users can invent keys, so the rest is reserved for limiters without one. A smaller reserve than a
+// quarter would not be enough, because a flooded principal could already exceed its fair share of it.
+// A quota of 0 remains 0, which means that it is not set.
+func keyedShare[N uint32 | uint64](limit N) N { return max(N(uint64(limit)*3/4), min(limit, 1)) }
+
+// limitFor returns the part of a limit that is available to a request.
+func limitFor(hasKey bool, limit uint64) uint64 {
+	if hasKey {
+		return keyedShare(limit)
+	}
+	return limit
+}
 
 func (c *TakePermits) check() string {
 	if len(c.Limits) == 0 || len(c.Limits) > MaxLimitsAtOnce {
@@ -75,12 +120,15 @@ func (c *TakePermits) check() string {
 		if what := l.check(); what != "" {
 			return what
 		}
-		if slices.ContainsFunc(c.Limits[:i], func(other RateLimit) bool { return other.recordKey() == l.recordKey() }) {
-			return l.Path + " appears twice with the same key: give each limit its own path"
+		if slices.ContainsFunc(c.Limits[:i], func(other RateLimit) bool { return other.id() == l.id() }) {
+			return l.Path + " appears twice with the same key and period: give each limit its own path"
 		}
 	}
 	if c.Wait < WaitForever {
 		return "invalid negative wait: use -1 to wait indefinitely"
+	}
+	if c.Peek && (c.Wait != NoWait || c.Withdraw) {
+		return "a request that only reads a limiter cannot wait or withdraw"
 	}
 	return checkPrincipal(c.Principal)
 }
@@ -114,6 +162,9 @@ func checkRate(rate uint64, period time.Duration) string {
 func checkHash(hash string) string { return checkText("hash", hash, HashTextBytes) }
 
 func (c *ResetLimiter) check() string {
+	if c.PeriodMs == 0 || c.PeriodMs > periodMsOf(MaxPeriod) {
+		return fmt.Sprintf("invalid period of %d ms: specify the limiter's period, between %v and 10 years", c.PeriodMs, MinPeriod)
+	}
 	return firstOf(checkPath(c.Path), checkHash(c.Key), checkPrincipal(c.Principal))
 }
 
@@ -136,20 +187,23 @@ func (d *demand) available(setAside uint64) uint64 {
 
 func (e *Engine) takePermits(c *TakePermits) Result {
 	id := requestIDOf(&c.RequestHash)
-	if r := e.rateReceiptOf(id); r != nil {
+	if r := e.rateReceiptOf(id); r != nil && !c.Peek {
 		return &RateDecision{Allowed: true, Remaining: r.remaining, Position: e.position()}
 	}
 	u := e.caller(c.Principal)
 	uses := make([]use, 0, MaxLimitsAtOnce)
 	for i := range c.Limits {
-		uses = append(uses, use{path: c.Limits[i].Path, writes: !c.Withdraw})
+		uses = append(uses, use{path: c.Limits[i].Path, writes: !c.Withdraw && !c.Peek})
 	}
 	if rejection := e.admitCaller(u, authz.Acquire, uses...); rejection != nil {
 		return rejection
 	}
 	demands := make([]demand, 0, MaxLimitsAtOnce)
 	for i := range c.Limits {
-		demands = append(demands, demand{RateLimit: &c.Limits[i], record: e.findLimiter(c.Limits[i].recordKey())})
+		demands = append(demands, demand{RateLimit: &c.Limits[i], record: e.findLimiter(c.Limits[i].id())})
+	}
+	if c.Peek {
+		return e.peek(demands)
 	}
 	arrival := e.leaveRateQueue(demands, id)
 	if c.Withdraw {
@@ -172,6 +226,17 @@ func (e *Engine) takePermits(c *TakePermits) Result {
 	return e.decided(demands, RateDecision{Queued: true, RetryAfter: poll})
 }
 
+// peek returns the decision that a new request would get. Unlike a denial, it never raises a limiter's rate.
+func (e *Engine) peek(demands []demand) Result {
+	var turn time.Duration
+	for _, d := range demands {
+		if d.record != nil {
+			turn = max(turn, d.record.bucket.timeFor(e.costAhead(d.record, 0 /* arrival */)+d.Cost, d.Burst))
+		}
+	}
+	return e.decided(demands, RateDecision{Allowed: turn == 0, RetryAfter: turn})
+}
+
 // allow consumes the permits for an allowed request. It fails if the cluster has no capacity to record
 // the result.
 func (e *Engine) allow(u *user, id requestID, demands []demand) Result {
@@ -181,7 +246,7 @@ func (e *Engine) allow(u *user, id requestID, demands []demand) Result {
 	for i := range demands {
 		d := &demands[i]
 		if d.record == nil {
-			d.record = &keyedRecord{key: d.recordKey(), principal: u.Principal, limiter: limiter{updated: e.time}}
+			d.record = &keyedRecord{key: d.id().recordKey(), principal: u.Principal, limiter: limiter{updated: e.time}}
 			e.insertRecord(d.record)
 		}
 		d.record.bucket = d.record.bucket.withRate(d.Rate, d.Period)
@@ -195,18 +260,33 @@ func (e *Engine) allow(u *user, id requestID, demands []demand) Result {
 // checkRateCapacity rejects a request if caching its response or creating its limiters would exceed a
 // limit or quota.
 func (e *Engine) checkRateCapacity(u *user, demands []demand) Result {
-	rejection := e.exceeded(u.permissions, limitRateReceipts, e.limits.RateReceipts(), e.rateReceipts.Len()+1, u.rateReceipts+1)
+	rejection := e.checkRateReceiptCapacity(u, slices.ContainsFunc(demands, func(d demand) bool { return d.Key != "" }))
+	budget := &limiterBudget
 	var missing []string
 	for _, d := range demands {
 		if d.record == nil {
 			missing = append(missing, d.Path)
+			if d.Key != "" {
+				budget = &keyedLimiterBudget
+			}
 		}
 	}
 	if rejection != nil || len(missing) == 0 {
 		return rejection
 	}
 	limiters, _ := e.recordTotals()
-	return e.checkRecordCapacity(u, &limiterBudget, limiters, missing...)
+	return e.checkRecordCapacity(u, budget, limiters, missing...)
+}
+
+// keyedLimiterBudget applies instead of limiterBudget to a request that creates a limiter with a key.
+var keyedLimiterBudget = recordBudget{
+	name: limitKeyedLimiters, kinds: []RecordKind{RecordLimiter},
+	limit: func(l Limits) uint64 { return keyedShare(l.Limiters()) },
+	quota: func(q authz.Quota) uint32 { return keyedShare(q.Limiters) },
+}
+
+func (e *Engine) checkRateReceiptCapacity(u *user, hasKey bool) Result {
+	return e.exceeded(u.permissions, limitRateReceipts, limitFor(hasKey, e.limits.RateReceipts()), e.rateReceipts.Len()+1, u.rateReceipts+1)
 }
 
 // longestWait returns the limit that blocks a request the longest, and the wait time. It also applies
@@ -250,10 +330,10 @@ func (e *Engine) resetLimiter(c *ResetLimiter) Result {
 	if rejection := e.admitCaller(u, authz.Acquire, use{path: c.Path, writes: true}); rejection != nil {
 		return rejection
 	}
-	if rejection := e.checkRateCapacity(u, nil); rejection != nil {
+	if rejection := e.checkRateReceiptCapacity(u, c.Key != ""); rejection != nil {
 		return rejection
 	}
-	if r := e.findLimiter(RecordKey{RecordLimiter, c.Path, c.Key}); r != nil {
+	if r := e.findLimiter(LimiterID{Path: c.Path, Key: c.Key, PeriodMs: c.PeriodMs}); r != nil {
 		r.bucket.Used, r.bucket.Fraction = 0, 0
 		e.expireLimiter(r)
 	}
@@ -263,8 +343,8 @@ func (e *Engine) resetLimiter(c *ResetLimiter) Result {
 
 // findLimiter looks up a limiter and refills it to the current time. It returns nil if the limiter has
 // no record.
-func (e *Engine) findLimiter(key RecordKey) *keyedRecord {
-	r, found := cow.Get(&e.records, key)
+func (e *Engine) findLimiter(id LimiterID) *keyedRecord {
+	r, found := cow.Get(&e.records, id.recordKey())
 	if !found {
 		return nil
 	}

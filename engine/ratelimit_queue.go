@@ -98,9 +98,9 @@ func (e *Engine) joinRateQueue(u *user, d *demand, w rateWaiter, turn time.Durat
 	if wait != WaitForever {
 		latest = min(latest, time.Duration(wait))
 	}
-	r := d.record
+	r, limit := d.record, limitFor(d.Key != "", e.limits.RateWaiters())
 	if len(r.waiters) >= MaxRateWaiters || w.arrival == 0 &&
-		e.exceeded(u.permissions, limitRateWaiters, e.limits.RateWaiters(), e.rateWaiters+1, u.rateWaiters+1) != nil {
+		e.exceeded(u.permissions, limitRateWaiters, limit, e.rateWaiters+1, u.rateWaiters+1) != nil {
 		return min(max(turn, overflowPoll), latest)
 	}
 	var backoff time.Duration

@@ -74,7 +74,9 @@ func (v *CopiedValue) checkRecord() string {
 		want = CopiedValue{Path: v.Path, Data: v.Data, Version: v.Version, Principal: v.Principal}
 	case v.Kind == RecordLimiter && v.Bucket != nil:
 		want.Bucket = v.Bucket
-		what = firstOf(checkHash(v.ID), v.Bucket.check())
+		limit := RateLimit{Path: v.Path, Key: v.key().limiterID().Key, Period: v.Bucket.Period}
+		want.ID = limit.id().recordKey().ID
+		what = firstOf(checkHash(limit.Key), v.Bucket.check())
 	case v.Kind == RecordRun && v.Run != nil && v.key() == runKey(v.Run.Path, v.Run.ID):
 		want.Run = v.Run
 		want.NonceHash = v.NonceHash

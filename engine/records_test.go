@@ -60,7 +60,7 @@ func (w *world) recordOne(t *rapid.T) Command {
 		r := oneOf(t, runs, "run")
 		return &DeleteRun{Principal: "p", Path: r.Path, ID: r.ID, Token: r.Token + Token(pick(t, 2, "wrong"))}
 	case kind == 7:
-		return &ResetLimiter{Principal: "q", RequestHash: hashOf(len(w.sent)), Path: path}
+		return &ResetLimiter{Principal: "q", RequestHash: hashOf(len(w.sent)), Path: path, PeriodMs: 1000}
 	}
 	c := takeOf(len(w.sent), path, oneOf(t, []Waiting{WaitForever, NoWait}, "wait"))
 	c.Principal = oneOf(t, []string{"p", "q"}, "principal")
@@ -115,10 +115,54 @@ func TestLimitRateWaiters(t *testing.T) {
 	}
 }
 
+func TestKeyFloodLeavesCapacityForLimitersWithoutKeys(t *testing.T) {
+	for name, c := range map[string]struct {
+		quota authz.Quota
+		burst uint64
+		wait  Waiting
+		// The flood uses a new key after this many requests.
+		requestsPerKey int
+	}{
+		"principal quota": {quota: authz.Quota{Principal: "*", Limiters: 10}, burst: 1, requestsPerKey: 1},
+		"namespace quota": {quota: authz.Quota{Namespace: "/a", Limiters: 20}, burst: 1, requestsPerKey: 1},
+		"limiters":        {burst: 1, requestsPerKey: 1},
+		"receipts":        {burst: 1000, requestsPerKey: 1000},
+		"waiters":         {burst: 1, requestsPerKey: 1000, wait: WaitForever},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tr := newTrial(t, func(l *Limits) { l.Locks = 400 })
+			list := authz.List{Rules: []authz.Rule{
+				{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "*", Path: "/a", Permissions: authz.Acquire},
+			}}
+			if !c.quota.Empty() {
+				list.Quotas = []authz.Quota{c.quota}
+			}
+			tr.fine(tr.do(&SetACL{Request: tr.request(1), List: list}))
+			sent := 0
+			// take reports whether a request was allowed or got a place in the queue.
+			take := func(principal, path, key string, burst uint64) bool {
+				sent++
+				request, before := takeOf(sent, path, c.wait), tr.Counts()
+				request.Principal, request.Limits[0].Key, request.Limits[0].Burst = principal, key, burst
+				tr.Apply(Entry{Index: tr.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{request}}})
+				return tr.Counts() != before
+			}
+			for _, principal := range []string{"a", "b", "p"} {
+				for n := 0; take(principal, "/a/login", fmt.Sprint(principal, n/c.requestsPerKey), c.burst); n++ {
+					require.Less(t, n, 1000)
+				}
+			}
+			require.True(t, take("a", "/a/mail", "", 1))
+			require.Equal(t, c.wait != NoWait, take("a", "/a/mail", "", 1))
+			require.NoError(t, tr.CheckInvariants())
+		})
+	}
+}
+
 func TestLimitRateReceipts(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.Locks = 1 })
 	for i := range int(tr.Limits().RateReceipts()) {
-		tr.fine(tr.do(&ResetLimiter{Principal: "p", RequestHash: hashOf(i + 1), Path: "/a"}))
+		tr.fine(tr.do(&ResetLimiter{Principal: "p", RequestHash: hashOf(i + 1), Path: "/a", PeriodMs: 1000}))
 	}
 	tr.rejected(limitRateReceipts, tr.do(takeOf(0, "/a", NoWait)))
 	tr.fine(tr.do(leaseOf(1, "/a")))

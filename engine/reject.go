@@ -29,10 +29,11 @@ const (
 
 	limitWaitsOnLock = "waits per session for one lock"
 
-	limitLimiters     = "rate limiters"
-	limitRateReceipts = "recent rate limit requests"
-	limitRateWaiters  = "rate limit waiters"
-	limitRuns         = "run records"
+	limitLimiters      = "rate limiters"
+	limitKeyedLimiters = "rate limiters with keys"
+	limitRateReceipts  = "recent rate limit requests"
+	limitRateWaiters   = "rate limit waiters"
+	limitRuns          = "run records"
 )
 
 // reject returns a rejection with the standard message for reason.

@@ -11,9 +11,10 @@ import (
 func (s *scenario) rateLimit(w words) Command {
 	hash, principal := sha256.Sum256([]byte(w.name(1))), w.text("principal", "p")
 	if w.name(0) == "reset" {
-		return &ResetLimiter{Principal: principal, RequestHash: hash, Path: w.name(2), Key: w.text("key", "")}
+		periodMs := periodMsOf(w.duration("per", time.Second))
+		return &ResetLimiter{Principal: principal, RequestHash: hash, Path: w.name(2), Key: w.text("key", ""), PeriodMs: periodMs}
 	}
-	c := &TakePermits{Principal: principal, RequestHash: hash, Wait: s.wait(w), Withdraw: w.has("withdraw")}
+	c := &TakePermits{Principal: principal, RequestHash: hash, Wait: s.wait(w), Withdraw: w.has("withdraw"), Peek: w.has("peek")}
 	for _, name := range w.names[2:] {
 		path, settings, _ := strings.Cut(name, ":")
 		if path[0] != '/' {

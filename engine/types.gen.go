@@ -334,9 +334,9 @@ func (x codec) body(v Command) codec {
 	case *CopyValues:
 		return x.pathRange(&v.Range).token(&v.Number).copiedValues(&v.Values)
 	case *TakePermits:
-		return x.string(&v.Principal).hash(&v.RequestHash).rateLimits(&v.Limits).int((*int64)(&v.Wait)).bool(&v.Withdraw)
+		return x.string(&v.Principal).hash(&v.RequestHash).rateLimits(&v.Limits).int((*int64)(&v.Wait)).bool(&v.Withdraw).bool(&v.Peek)
 	case *ResetLimiter:
-		return x.string(&v.Principal).hash(&v.RequestHash).string(&v.Path).string(&v.Key)
+		return x.string(&v.Principal).hash(&v.RequestHash).string(&v.Path).string(&v.Key).uint(&v.PeriodMs)
 	case *StartRun:
 		return x.string(&v.Principal).string(&v.Path).string(&v.ID).token(&v.Token).string(&v.NonceHash).string(&v.Host).string(&v.StartTime).bool(&v.Retry).bool(&v.Rerun).uint(&v.RetentionMs)
 	case *FinishRun:

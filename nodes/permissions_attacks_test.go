@@ -230,7 +230,7 @@ var attacks = map[protoreflect.Name]attack{
 	"take_permits": {func(*attacker) *lockstepv1.ClientFrame { return takeFrame("/victim/1", 1) }, forbidden},
 	"reset_limiter": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
-			Path: "/victim/1", RequestId: string(leaked),
+			Path: "/victim/1", PeriodMs: 1000, RequestId: string(leaked),
 		}}}
 	}, forbidden},
 	"get_run": {func(*attacker) *lockstepv1.ClientFrame {

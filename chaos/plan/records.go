@@ -8,7 +8,7 @@ import (
 
 // Take requests permits from a rate limiter.
 type Take struct {
-	// Path and Key identify the limiter. The workload maps Key to an adversarial string.
+	// Path, Key and Period identify the limiter. The workload maps Key to an adversarial string.
 	Path string
 	Key  int
 	// The bucket holds Burst permits and refills at Rate permits per Period.

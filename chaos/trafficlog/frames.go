@@ -27,11 +27,11 @@ func requestOf(f *lockstepv1.ClientFrame) history.Command {
 	case *lockstepv1.ClientFrame_TakePermits:
 		limits := each(b.TakePermits.GetLimits(), rateLimitOf)
 		for i := range limits {
-			limits[i].Key = shortHash(limits[i].Key)
+			limits[i].Key = keyHash(limits[i].Key)
 		}
 		c.Limits = history.ListOf(limits...)
 	case *lockstepv1.ClientFrame_ResetLimiter:
-		c.Key = cmp.Or(b.ResetLimiter.GetKeyHash(), shortHash(c.Key+string(b.ResetLimiter.GetBinaryKey())))
+		c.Key = cmp.Or(b.ResetLimiter.GetKeyHash(), keyHash(c.Key+string(b.ResetLimiter.GetBinaryKey())))
 	case *lockstepv1.ClientFrame_StartRun, *lockstepv1.ClientFrame_FinishRun:
 		c.NonceHash = shortHash(c.NonceHash)
 	}
@@ -54,6 +54,14 @@ func SecretHash(secret []byte) string {
 
 // shortHash returns the hash of a limiter key or run nonce as stored in the log.
 func shortHash(text string) string { return SecretHash([]byte(text))[:32] }
+
+// keyHash is like shortHash, but the empty key stays empty.
+func keyHash(key string) string {
+	if key == "" {
+		return ""
+	}
+	return shortHash(key)
+}
 
 // responseOf converts a response to its history form. The view is only set for reads.
 func responseOf(f *lockstepv1.NodeFrame) (history.Result, history.View) {

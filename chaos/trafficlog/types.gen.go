@@ -291,6 +291,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			RequestID: b.TakePermits.GetRequestId(),
 			Wait:      time.Duration(b.TakePermits.GetWaitNs()),
 			Withdraw:  b.TakePermits.GetWithdraw(),
+			Peek:      b.TakePermits.GetPeek(),
 		}
 	case *lockstepv1.ClientFrame_ResetLimiter:
 		return history.Command{
@@ -298,6 +299,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Path:      b.ResetLimiter.GetPath(),
 			Key:       b.ResetLimiter.GetKey(),
 			RequestID: b.ResetLimiter.GetRequestId(),
+			PeriodMs:  b.ResetLimiter.GetPeriodMs(),
 		}
 	case *lockstepv1.ClientFrame_StartRun:
 		return history.Command{

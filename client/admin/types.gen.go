@@ -48,6 +48,7 @@ func leftoverInfo(in *lockstepv1.Leftover) (out Leftover) {
 	out.Kind = LeftoverKind(in.GetKind())
 	out.Token = client.Token(in.GetToken())
 	out.KeyHash = in.GetKeyHash()
+	out.PeriodMs = in.GetPeriodMs()
 	out.Principal = in.GetPrincipal()
 	return out
 }

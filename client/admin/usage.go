@@ -39,8 +39,10 @@ type Leftover struct {
 	Kind LeftoverKind `json:"kind"`
 	// Token identifies the persistent grant, or the grant that caused the lock delay.
 	Token client.Token `json:"token,omitempty"`
-	// KeyHash identifies a rate limiter among those with the same path.
-	KeyHash string `json:"key_hash,omitempty"`
+	// KeyHash and PeriodMs identify a rate limiter among those with the same path. KeyHash is empty if the
+	// limiter has no key.
+	KeyHash  string `json:"key_hash,omitempty"`
+	PeriodMs uint64 `json:"period_ms,omitempty"`
 	// Principal is the principal that the leftover is charged to.
 	Principal string `json:"principal"`
 }
@@ -136,7 +138,7 @@ func (a *Client) resetLimiter(ctx context.Context, l Leftover) error {
 	if err := a.backend.CheckString(op, "the path and the key hash", l.Path+l.KeyHash); err != nil {
 		return err
 	}
-	m := &lockstepv1.ResetLimiter{Path: l.Path, KeyHash: l.KeyHash, RequestId: a.backend.NewNonce()}
+	m := &lockstepv1.ResetLimiter{Path: l.Path, KeyHash: l.KeyHash, PeriodMs: l.PeriodMs, RequestId: a.backend.NewNonce()}
 	_, err := a.backend.SendToOwner(ctx, op, l.Path, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}})
 	return err
 }

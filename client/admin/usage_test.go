@@ -98,7 +98,7 @@ func TestListAndFreeLeftoverLimiters(t *testing.T) {
 		require.Empty(t, list(ops, "team"))
 		require.Len(t, list(ops, "operator"), 1)
 
-		malformed := admin.Leftover{Path: "/team/api", Kind: admin.LeftoverLimiter, KeyHash: "c"}
+		malformed := admin.Leftover{Path: "/team/api", Kind: admin.LeftoverLimiter, KeyHash: "c", PeriodMs: 1000}
 		require.ErrorIs(t, admin.New(ops).Free(ctx, malformed), client.ErrInvalid)
 	})
 }

@@ -48,8 +48,9 @@ func WithBurst(n int) Option { return func(l *Limiter) { l.burst = n } }
 // New returns a limiter that allows rate permits per period. It does not contact the cluster, so
 // invalid settings are reported on first use.
 //
-// To change a limit, create a limiter with the same path and new settings. Permits that were already
-// consumed still count against it.
+// A bucket is identified by its path, key and period, so limits with different periods are enforced
+// independently. To change a limit, create a limiter with a new rate or burst. Permits that were already
+// consumed still count against it, unless the period changes too.
 func New(c *client.Client, path string, rate int, period time.Duration, opts ...Option) *Limiter {
 	l := &Limiter{client: c, path: path, rate: rate, burst: rate, period: period}
 	for _, set := range opts {
@@ -58,8 +59,11 @@ func New(c *client.Client, path string, rate int, period time.Duration, opts ...
 	return l
 }
 
-// ForKey returns a limiter with the same settings and a separate bucket for key. The key may be
-// untrusted input, such as a user name. The empty key is the bucket that New returns.
+// ForKey returns a limiter with the same settings and a separate bucket for key, which can be any
+// string. The empty key is the bucket that New returns.
+//
+// Each bucket counts toward a quota until it has refilled. A flood of invented keys can therefore make
+// calls for other keys fail with [client.ReasonLimit], but does not affect limiters without a key.
 func (l *Limiter) ForKey(key string) *Limiter {
 	if len(key) > maxPlainKey || strings.HasPrefix(key, hashPrefix) {
 		key = fmt.Sprintf("%s%x", hashPrefix, sha256.Sum256([]byte(key)))
@@ -137,20 +141,38 @@ func TakeAll(ctx context.Context, wait time.Duration, charges ...Charge) (Result
 	if wait == Forever {
 		wait = -1
 	}
-	d, err := backend.Of(charges[0].limiter.client).TakePermits(ctx, limits, wait)
+	decision, err := backend.Of(charges[0].limiter.client).TakePermits(ctx, limits, wait)
+	return resultOf(decision), err
+}
+
+// resultOf converts a decision, which is nil after an error.
+func resultOf(d *lockstepv1.RateDecision) Result {
+	return Result{Allowed: d.GetAllowed(), Remaining: int(d.GetRemaining()), RetryAfter: time.Duration(d.GetRetryAfterNs())}
+}
+
+// Peek reads the limiter without consuming permits or creating a bucket. The result's Allowed and
+// RetryAfter describe a request for one permit, which another caller may take first. Peek never waits
+// for permits, and otherwise returns the same errors as [TakeAll].
+func (l *Limiter) Peek(ctx context.Context) (Result, error) {
+	limits, err := limitsOf([]Charge{l.Cost(1)})
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{Allowed: d.GetAllowed(), Remaining: int(d.GetRemaining()), RetryAfter: time.Duration(d.GetRetryAfterNs())}, nil
+	api := backend.Of(l.client)
+	m := &lockstepv1.TakePermits{Limits: limits, RequestId: api.NewNonce(), Peek: true}
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: m}}
+	response, err := api.SendToOwner(ctx, "read rate limit", l.path, frame)
+	return resultOf(response.GetRateDecision()), err
 }
 
-// Reset refills the bucket. It does not affect other keys.
+// Reset refills the bucket. It does not affect other keys or periods.
 func (l *Limiter) Reset(ctx context.Context) error {
 	if err := l.checkPath(); err != nil {
 		return err
 	}
 	api := backend.Of(l.client)
 	m := &lockstepv1.ResetLimiter{Path: l.path, BinaryKey: []byte(l.key), RequestId: api.NewNonce()}
+	m.PeriodMs = uint64(max(l.period+time.Millisecond-1, 0) / time.Millisecond) // rounded up, as the server does
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}}
 	_, err := api.SendToOwner(ctx, "reset rate limit", l.path, frame)
 	return err

@@ -133,7 +133,12 @@ const hourly = "rate=1 period=3600"
 // takeHourly returns the result of `take`, with the retry time in whole hours.
 func (c Client) takeHourly(request string) string {
 	c.t.Helper()
-	words := strings.Fields(c.Do("take cost=1 %s %s", hourly, request))
+	return c.doHourly("take cost=1", request)
+}
+
+func (c Client) doHourly(operation, request string) string {
+	c.t.Helper()
+	words := strings.Fields(c.Do("%s %s %s", operation, hourly, request))
 	seconds, err := strconv.ParseFloat(words[2], 64)
 	require.NoError(c.t, err)
 	return fmt.Sprintf("allowed=%s remaining=%s retry=%vh", words[0], words[1], math.Round(seconds/3600))
@@ -163,6 +168,34 @@ func TestRateLimit(t *testing.T) {
 			c.Do("wait /c rate=1 period=0.1")
 		}
 		require.Empty(s, s.holders("/"))
+	})
+}
+
+func TestPeekUsesNoPermit(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		require.Equal(s, "allowed=1 remaining=2 retry=0h", c.doHourly("peek", "/a burst=2 key=ü"))
+		require.NotContains(s, s.cli("acl leftovers -o json"), "rate limiter")
+		for _, want := range []string{"allowed=1 remaining=1 retry=0h", "allowed=0 remaining=0 retry=1h"} {
+			require.Equal(s, "1", c.Do("allow /a burst=2 key=ü %s", hourly))
+			require.Equal(s, want, c.doHourly("peek", "/a burst=2 key=ü"))
+		}
+		require.Regexp(s, `/a +0 of 2 +\S+`, s.cli("limiter /a --rate 1 --period 1h --burst 2 --key ü"))
+		require.Contains(s, s.cli("limiter /a --rate 5 --period 1h -o json"), `"remaining": 5`)
+	})
+}
+
+func TestRateLimitPeriodsAreIndependent(t *testing.T) {
+	run(t, func(s *scenario) {
+		const fast = "rate=1000 period=0.0015"
+		c := s.open("")
+		c.Do("wait /a %s", hourly)
+		waiter := c.Start("wait /a %s", hourly)
+		c.awaitHourlyWaiters("/a", 1)
+		c.Do("wait /a %s", fast)
+		c.Do("reset /a %s", fast)
+		require.Equal(s, "allowed=0 remaining=0 retry=2h", c.takeHourly("/a"))
+		waiter.Pending()
 	})
 }
 

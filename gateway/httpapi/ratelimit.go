@@ -48,7 +48,7 @@ func (c *call) permitsFor(m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv
 	case m.GetWaitMs() < -1:
 		return nil, invalid("invalid waitMs %d: use -1 to wait indefinitely", m.GetWaitMs())
 	}
-	request := &lockstepv1.TakePermits{RequestId: id, WaitNs: max(-1, int64(m.GetWaitMs())*1e6), Withdraw: m.GetWithdraw()}
+	request := &lockstepv1.TakePermits{RequestId: id, WaitNs: max(-1, int64(m.GetWaitMs())*1e6), Withdraw: m.GetWithdraw(), Peek: m.GetPeek()}
 	first := []*lockstepv1.RateLimitServiceTakeRequest_Limit{
 		{Path: m.GetPath(), Key: m.GetKey(), Rate: m.GetRate(), PeriodMs: m.GetPeriodMs(), Burst: m.Burst, Cost: m.Cost},
 	}

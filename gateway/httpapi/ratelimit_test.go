@@ -22,7 +22,8 @@ func TestRateLimitRequestIsChargedOnce(t *testing.T) {
 
 		u := b.user("a", "n2")
 		require.Equal(t, "true", u.want("200", "RateLimit/Take", daily, "other", 3).field("allowed"))
-		u.want("200", "RateLimit/Reset", `{"path":"/x","key":%q}`, key)
+		u.want("400 invalid", "RateLimit/Reset", `{"path":"/x","key":%q}`, key)
+		u.want("200", "RateLimit/Reset", `{"path":"/x","key":%q,"periodMs":86400000}`, key)
 		require.Equal(t, "true", u.want("200", "RateLimit/Take", daily, key, 3).field("allowed"))
 	})
 }

@@ -65,7 +65,9 @@ type Command struct {
 	Limits            List[RateLimit]        `json:"limits,omitzero"`
 	RequestID         string                 `json:"request_id,omitzero"`
 	Withdraw          bool                   `json:"withdraw,omitzero"`
+	Peek              bool                   `json:"peek,omitzero"`
 	Key               string                 `json:"key,omitzero"`
+	PeriodMs          uint64                 `json:"period_ms,omitzero"`
 	ID                string                 `json:"id,omitzero"`
 	Schedule          string                 `json:"schedule,omitzero"`
 	TimeZone          string                 `json:"time_zone,omitzero"`

@@ -32,7 +32,7 @@ func invalid(c *history.Command) bool {
 	case history.CommandTakePermits:
 		return invalidTake(c)
 	case history.CommandResetLimiter:
-		return !validPath(c.Path)
+		return !validPath(c.Path) || c.PeriodMs == 0 || c.PeriodMs > uint64(tenYears.Milliseconds())
 	case history.CommandStartRun, history.CommandFinishRun, history.CommandDeleteRun:
 		return invalidRun(c)
 	}

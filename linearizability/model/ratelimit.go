@@ -2,9 +2,11 @@ package model
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"math/big"
 	"slices"
+	"strings"
 	"time"
 
 	"lockstep/linearizability/history"
@@ -57,16 +59,40 @@ func refillTime(permits, rate *big.Rat) time.Duration {
 	return math.MaxInt64
 }
 
+// limiterID returns a limiter's record ID.
+func limiterID(key string, periodMs uint64) string { return fmt.Sprintf("%d/%s", periodMs, key) }
+
+func idOf(l history.RateLimit) string {
+	return limiterID(l.Key, roundUp(big.NewRat(int64(l.Period), int64(time.Millisecond))).Uint64())
+}
+
+// hasKey reports whether r is a limiter with a key.
+func (r *record) hasKey() bool {
+	return r.kind == history.RecordLimiter && !strings.HasSuffix(r.id, "/")
+}
+
+// available returns the part of a limit that a request may fill. The last quarter is reserved for
+// limiters without a key.
+func available(limit uint64, hasKey bool) uint64 {
+	if hasKey && limit > 1 {
+		return limit * 3 / 4
+	}
+	return limit
+}
+
 func invalidTake(c *history.Command) bool {
 	limits, distinct := c.Limits.Items(), map[[2]string]bool{}
 	for _, l := range limits {
-		distinct[[2]string{l.Path, l.Key}] = true
+		distinct[[2]string{l.Path, idOf(l)}] = true
 		switch {
 		case !validPath(l.Path), min(l.Rate, l.Cost) == 0, l.Cost > l.Burst, max(l.Rate, l.Burst) > maxRate:
 			return true
 		case !within(l.Period, time.Millisecond, tenYears), refillTime(big.NewRat(int64(l.Burst), 1), rateOf(l)) > tenYears:
 			return true
 		}
+	}
+	if c.Peek && (c.Wait != 0 || c.Withdraw) {
+		return true
 	}
 	return len(limits) == 0 || len(limits) > maxLimitsAtOnce || len(distinct) < len(limits) || c.Wait < -1
 }
@@ -112,13 +138,18 @@ func (d demand) turn(arrival uint64) time.Duration {
 	return refillTime(plus(d.used, d.reserved(arrival)+int64(d.Cost)-int64(d.Burst)), d.rate)
 }
 
+// slowest returns the first of the limits that delay a request the longest.
+func slowest(demands []demand, arrival uint64) demand {
+	return slices.MaxFunc(demands, func(a, b demand) int { return cmp.Compare(a.turn(arrival), b.turn(arrival)) })
+}
+
 func (s *Service) takePermits(c *history.Command) history.Result {
-	if earlier := s.chargeOf(c); earlier != nil {
+	if earlier := s.chargeOf(c); earlier != nil && !c.Peek {
 		return history.Result{Kind: history.ResultRateDecision, Allowed: true, Available: earlier.available, Position: s.position()}
 	}
 	var uses []use
 	for _, l := range c.Limits.Items() {
-		uses = append(uses, use{path: l.Path, writes: !c.Withdraw})
+		uses = append(uses, use{path: l.Path, writes: !c.Withdraw && !c.Peek})
 	}
 	if r := s.admit(c, history.Acquire, uses...); r.Reason != 0 {
 		return r
@@ -126,16 +157,19 @@ func (s *Service) takePermits(c *history.Command) history.Result {
 	var demands []demand
 	arrival := newcomer
 	for _, l := range c.Limits.Items() {
-		r := cmp.Or(s.record(history.RecordLimiter, l.Path, l.Key), &record{
-			kind: history.RecordLimiter, path: l.Path, id: l.Key, principal: c.Principal, limiter: limiter{used: new(big.Rat), rate: rateOf(l)},
+		r := cmp.Or(s.record(history.RecordLimiter, l.Path, idOf(l)), &record{
+			kind: history.RecordLimiter, path: l.Path, id: idOf(l), principal: c.Principal, limiter: limiter{used: new(big.Rat), rate: rateOf(l)},
 		})
 		r.advance(s.now)
-		if p := first(r.pollers, func(p *poller) bool { return p.request == c.RequestHash }); p != nil {
+		if p := first(r.pollers, func(p *poller) bool { return p.request == c.RequestHash }); p != nil && !c.Peek {
 			arrival, r.pollers = p.arrival, remove(r.pollers, p)
 		}
 		demands = append(demands, demand{l, r})
 	}
 	switch {
+	case c.Peek:
+		turn := slowest(demands, arrival).turn(arrival)
+		return s.rateDecision(demands, history.Result{Allowed: turn == 0, RetryAfter: turn})
 	case c.Withdraw:
 		return s.rateDecision(demands, history.Result{})
 	case slices.ContainsFunc(demands, func(d demand) bool { return d.turn(arrival) > 0 }):
@@ -151,7 +185,8 @@ func (s *Service) allow(c *history.Command, demands []demand) history.Result {
 			added = append(added, d.record)
 		}
 	}
-	if r := cmp.Or(s.overCharges(c.Principal), s.overBudget(added...)); r.Reason != 0 {
+	hasKey := slices.ContainsFunc(demands, demand.hasKey)
+	if r := cmp.Or(s.overCharges(c.Principal, hasKey), s.overBudget(added...)); r.Reason != 0 {
 		return r
 	}
 	for _, r := range added {
@@ -172,7 +207,7 @@ func (s *Service) denyOrQueue(c *history.Command, demands []demand, arrival uint
 			d.setRate(d.RateLimit)
 		}
 	}
-	d := slices.MaxFunc(demands, func(a, b demand) int { return cmp.Compare(a.turn(arrival), b.turn(arrival)) })
+	d := slowest(demands, arrival)
 	turn, wait := d.turn(arrival), c.Wait
 	if wait == -1 {
 		wait = math.MaxInt64
@@ -181,7 +216,7 @@ func (s *Service) denyOrQueue(c *history.Command, demands []demand, arrival uint
 	switch {
 	case turn > wait:
 		return history.Result{RetryAfter: turn}
-	case len(d.pollers) >= s.limits.MaxRateWaiters, arrival == newcomer && s.tooManyPollers(c.Principal):
+	case len(d.pollers) >= s.limits.MaxRateWaiters, arrival == newcomer && s.tooManyPollers(c.Principal, d.hasKey()):
 		return history.Result{Queued: true, RetryAfter: min(max(turn, time.Second), wait, maxPoll)}
 	case d.reserved(arrival) > int64(d.Burst-d.Cost): // back off if the first waiter is late to poll
 		backoff = min((s.now-d.pollers[0].pollAt)/4, maxPollBackoff, wait)
@@ -210,10 +245,10 @@ func (s *Service) resetLimiter(c *history.Command) history.Result {
 	if s.chargeOf(c) != nil {
 		return s.done()
 	}
-	if r := cmp.Or(s.admit(c, history.Acquire, use{path: c.Path, writes: true}), s.overCharges(c.Principal)); r.Reason != 0 {
+	if r := cmp.Or(s.admit(c, history.Acquire, use{path: c.Path, writes: true}), s.overCharges(c.Principal, c.Key != "")); r.Reason != 0 {
 		return r
 	}
-	if r := s.record(history.RecordLimiter, c.Path, c.Key); r != nil {
+	if r := s.record(history.RecordLimiter, c.Path, limiterID(c.Key, c.PeriodMs)); r != nil {
 		r.used = new(big.Rat)
 		s.checkLimiter(r)
 	}
@@ -225,21 +260,22 @@ func (s *Service) chargeOf(c *history.Command) *charge {
 	return first(s.charges, func(earlier *charge) bool { return earlier.request == c.RequestHash })
 }
 
-func (s *Service) overCharges(principal string) history.Result {
+func (s *Service) overCharges(principal string, hasKey bool) history.Result {
 	own := those(s.charges, func(c *charge) bool { return c.principal == principal })
-	if limit := s.exceeded(principal, limitCharges, max(64, 2*uint64(s.limits.Locks)), len(s.charges)+1, len(own)+1); limit != "" {
+	most := available(max(64, 2*uint64(s.limits.Locks)), hasKey)
+	if limit := s.exceeded(principal, limitCharges, most, len(s.charges)+1, len(own)+1); limit != "" {
 		return s.exhausted(limit)
 	}
 	return history.Result{}
 }
 
-func (s *Service) tooManyPollers(principal string) bool {
+func (s *Service) tooManyPollers(principal string, hasKey bool) bool {
 	all, own := 1, 1
 	for _, r := range s.records {
 		all += len(r.pollers)
 		own += len(those(r.pollers, func(p *poller) bool { return p.principal == principal }))
 	}
-	return s.exceeded(principal, "rate limit waiters", max(8, uint64(s.limits.Locks)/20), all, own) != ""
+	return s.exceeded(principal, "rate limit waiters", available(max(8, uint64(s.limits.Locks)/20), hasKey), all, own) != ""
 }
 
 // scheduleCheck schedules the limiter's next cleanup. This happens when the first queued request times

@@ -74,18 +74,23 @@ func (s *Service) overBudget(added ...*record) history.Result {
 		return history.Result{}
 	}
 	b, principal := s.budgetOf(added[0].kind), added[0].principal
+	hasKey := slices.ContainsFunc(added, (*record).hasKey)
+	if hasKey {
+		b.name += " with keys"
+	}
+	share := func(limit int) int { return int(available(uint64(limit), hasKey)) }
 	own := len(added) + len(those(b.used, func(r *record) bool { return r.principal == principal }))
-	if limit := s.exceeded(principal, b.name, uint64(b.limit), len(b.used)+len(added), own); limit != "" {
+	if limit := s.exceeded(principal, b.name, uint64(share(b.limit)), len(b.used)+len(added), own); limit != "" {
 		return s.exhausted(limit)
 	}
-	if quota := s.acl.quota(principal, b.quota); quota > 0 && own > quota {
+	if quota := share(s.acl.quota(principal, b.quota)); quota > 0 && own > quota {
 		return s.overLimit(history.ReasonQuota, b.name+" of this principal", quota)
 	}
 	for _, next := range added {
 		b.used = append(b.used, next)
 		namespace := namespaceOf(next.path)
 		inside := those(b.used, func(r *record) bool { return Below(r.path, namespace) })
-		if quota := s.acl.namespaceQuota(namespace, b.quota); quota > 0 && len(inside) > quota {
+		if quota := share(s.acl.namespaceQuota(namespace, b.quota)); quota > 0 && len(inside) > quota {
 			return s.overLimit(history.ReasonQuota, b.name+" in "+namespace, quota)
 		}
 	}

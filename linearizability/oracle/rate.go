@@ -2,8 +2,10 @@ package oracle
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"lockstep/linearizability/history"
 )
@@ -23,7 +25,7 @@ func checkRate(log *history.Log) Assessment {
 	byLimiter := map[string][]limiterCall{}
 	for _, op := range operationsOf(log) {
 		for _, l := range op.call.Limits.Items() {
-			name := l.Path + "\x00" + l.Key
+			name := fmt.Sprintf("%q %q %v", l.Path, l.Key, (l.Period + time.Millisecond - 1).Truncate(time.Millisecond))
 			byLimiter[name] = append(byLimiter[name], limiterCall{op, l})
 		}
 	}

@@ -53,6 +53,11 @@ func TestRateCatches(t *testing.T) {
 		{"idle time adds no burst", "allows 4 permits", func(p *testClient) { p.pass(time.Hour); take(p); take(p) }},
 		{"denied", "", func(p *testClient) { p.fail(p.callLimiters(history.OpTakePermits, "a")) }},
 		{"another key", "", func(p *testClient) { p.succeed(p.callLimiters(history.OpTakePermits, "b")) }},
+		{"a faster limit on the key", "allows 4 permits", func(p *testClient) {
+			fast := history.RateLimit{Path: "/r", Key: "a", Rate: 1000, Period: time.Millisecond, Burst: 1000, Cost: 1}
+			p.succeed(p.call(history.Call{Operation: history.OpTakePermits, Limits: history.ListOf(fast)}))
+			take(p)
+		}},
 		{"second limit", `key "a"`, func(p *testClient) { p.succeed(p.callLimiters(history.OpTakePermits, "b", "a")) }},
 		{"reset", "", func(p *testClient) { p.succeed(reset(p)); take(p) }},
 		{"rejected reset", "allows 4 permits", func(p *testClient) { p.fail(reset(p)); take(p) }},

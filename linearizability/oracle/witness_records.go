@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"time"
 
 	"lockstep/linearizability/history"
 )
@@ -24,7 +25,7 @@ func asLogged(c history.Command, principal string) history.Command {
 	}
 	limits := c.Limits.Items()
 	if c.Kind == history.CommandResetLimiter {
-		limits = []history.RateLimit{{Path: c.Path, Key: c.Key}}
+		limits = []history.RateLimit{{Path: c.Path, Key: c.Key, Period: time.Duration(c.PeriodMs) * time.Millisecond}}
 	}
 	number := func(n uint64) string { return string(binary.AppendUvarint(nil, n)) }
 	text := func(s string) string { return number(uint64(len(s))) + s }

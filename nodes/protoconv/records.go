@@ -13,7 +13,7 @@ import (
 // Fields marked "=-" below are set by the caller of Command, which also normalizes run IDs.
 //
 //lockstep:copy fromTakePermits(*lockstepv1.TakePermits) *engine.TakePermits Principal=- RequestHash=-
-//lockstep:copy fromRateLimit(*lockstepv1.RateLimit) engine.RateLimit Key=HashText(Key)
+//lockstep:copy fromRateLimit(*lockstepv1.RateLimit) engine.RateLimit Key=hashKey(Key)
 //lockstep:copy fromResetLimiter(*lockstepv1.ResetLimiter) *engine.ResetLimiter Principal=- RequestHash=- Key=-
 //lockstep:copy fromStartRun(*lockstepv1.StartRun) *engine.StartRun Principal=- StartTime=- NonceHash=HashText(Nonce)
 //lockstep:copy fromFinishRun(*lockstepv1.FinishRun) *engine.FinishRun Principal=- NonceHash=HashText(Nonce)
@@ -23,7 +23,15 @@ import (
 //lockstep:copy Run(*engine.Run) *lockstepv1.Run
 
 func finishFromResetLimiter(c *engine.ResetLimiter, m *lockstepv1.ResetLimiter) {
-	c.Key = cmp.Or(m.GetKeyHash(), HashText(m.GetKey()+string(m.GetBinaryKey())))
+	c.Key = cmp.Or(m.GetKeyHash(), hashKey(m.GetKey()+string(m.GetBinaryKey())))
+}
+
+// hashKey hashes a limiter key. The empty key stays empty, because the engine reserves capacity for it.
+func hashKey[T string | []byte](key T) string {
+	if len(key) == 0 {
+		return ""
+	}
+	return HashText(key)
 }
 
 // HashText hashes a limiter key or run nonce for storage in the log.
@@ -34,7 +42,7 @@ func HashText[T string | []byte](text T) string {
 
 // RequestHash identifies a rate limit request for deduplication. The hash includes the principal and
 // the limits, so reusing an ID for a different request cannot bypass the limit. For a reset, pass a
-// single limit with only Path and Key set.
+// single limit with only Path, Key and Period set.
 func RequestHash(principal, id string, limits ...engine.RateLimit) [32]byte {
 	data := appendText(appendText(make([]byte, 0, 256), principal), id)
 	for _, l := range limits {

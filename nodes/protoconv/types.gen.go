@@ -297,13 +297,14 @@ func fromTakePermits(in *lockstepv1.TakePermits) (out *engine.TakePermits) {
 	}
 	out.Wait = engine.Waiting(in.GetWaitNs())
 	out.Withdraw = in.GetWithdraw()
+	out.Peek = in.GetPeek()
 	return out
 }
 
 // fromRateLimit converts *lockstepv1.RateLimit to engine.RateLimit.
 func fromRateLimit(in *lockstepv1.RateLimit) (out engine.RateLimit) {
 	out.Path = in.GetPath()
-	out.Key = HashText(in.GetKey())
+	out.Key = hashKey(in.GetKey())
 	out.Rate = in.GetRate()
 	out.Period = time.Duration(in.GetPeriodNs())
 	out.Burst = in.GetBurst()
@@ -318,6 +319,7 @@ func fromResetLimiter(in *lockstepv1.ResetLimiter) (out *engine.ResetLimiter) {
 	}
 	out = new(engine.ResetLimiter)
 	out.Path = in.GetPath()
+	out.PeriodMs = in.GetPeriodMs()
 	finishFromResetLimiter(out, in)
 	return out
 }

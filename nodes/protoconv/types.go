@@ -108,8 +108,10 @@ func Leftover(l engine.Leftover, principal string) *lockstepv1.Leftover {
 }
 
 // LeftoverLimiter converts a rate limiter for a listing of leftovers.
-func LeftoverLimiter(key engine.RecordKey, principal string) *lockstepv1.Leftover {
-	return &lockstepv1.Leftover{Path: key.Path, Kind: lockstepv1.Leftover_KIND_LIMITER, KeyHash: key.ID, Principal: principal}
+func LeftoverLimiter(id engine.LimiterID, principal string) *lockstepv1.Leftover {
+	return &lockstepv1.Leftover{
+		Path: id.Path, Kind: lockstepv1.Leftover_KIND_LIMITER, KeyHash: id.Key, PeriodMs: id.PeriodMs, Principal: principal,
+	}
 }
 
 // LeftoverAfter converts a pagination cursor.

@@ -28,10 +28,10 @@ func whole() []*lockstepv1.ClientFrame {
 			RequestId: random, Limits: []*lockstepv1.RateLimit{{Path: "/a", Rate: 1, PeriodNs: 1e9, Burst: 1, Cost: 1}},
 		}}},
 		{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
-			Path: "/a", RequestId: strings.Repeat("r", 26), KeyHash: strings.Repeat("a", engine.HashTextBytes),
+			Path: "/a", PeriodMs: 1, RequestId: strings.Repeat("r", 26), KeyHash: strings.Repeat("a", engine.HashTextBytes),
 		}}},
 		{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
-			Path: "/a", RequestId: random,
+			Path: "/a", PeriodMs: 1, RequestId: random,
 		}}},
 		{Body: &lockstepv1.ClientFrame_GetRun{GetRun: &lockstepv1.GetRun{
 			Path: "/a", Id: "i",

@@ -3,6 +3,7 @@ package serve
 import (
 	"cmp"
 	"errors"
+	"time"
 
 	"lockstep/engine"
 	"lockstep/nodes/group/propose"
@@ -40,7 +41,8 @@ func (q *request) translate() (c engine.Command, violation string) {
 	case *engine.ResetLimiter:
 		id := q.frame.GetResetLimiter().GetRequestId()
 		c.Principal = q.Principal()
-		c.RequestHash = protoconv.RequestHash(c.Principal, id, engine.RateLimit{Path: c.Path, Key: c.Key})
+		limit := engine.RateLimit{Path: c.Path, Key: c.Key, Period: time.Duration(c.PeriodMs) * time.Millisecond}
+		c.RequestHash = protoconv.RequestHash(c.Principal, id, limit)
 		violation = checkRandom("request ID", id)
 	case *engine.StartRun:
 		c.Principal = q.Principal()

@@ -202,17 +202,17 @@ func listLeftovers(q *request) {
 func (q *request) leftovers(principal string, after *lockstepv1.Leftover) iter.Seq[*lockstepv1.Leftover] {
 	matches := func(creator string) bool { return principal == "" || creator == principal }
 	return func(yield func(*lockstepv1.Leftover) bool) {
-		lastLimiter := after
+		lastLimiter := engine.LimiterID{Path: after.GetPath(), Key: after.GetKeyHash(), PeriodMs: after.GetPeriodMs()}
 		if after.GetKind() != lockstepv1.Leftover_KIND_LIMITER {
-			lastLimiter = nil
+			lastLimiter = engine.LimiterID{}
 			for l, creator := range q.view.Leftovers(q.path, protoconv.LeftoverAfter(after)) {
 				if matches(creator) && !yield(protoconv.Leftover(l, creator)) {
 					return
 				}
 			}
 		}
-		for key, creator := range q.view.Limiters(q.path, lastLimiter.GetPath(), lastLimiter.GetKeyHash()) {
-			if matches(creator) && !yield(protoconv.LeftoverLimiter(key, creator)) {
+		for id, creator := range q.view.Limiters(q.path, lastLimiter) {
+			if matches(creator) && !yield(protoconv.LeftoverLimiter(id, creator)) {
 				return
 			}
 		}

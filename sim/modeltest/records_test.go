@@ -24,6 +24,9 @@ func (w *world) onRecords(p *testClient) (c engine.Command) {
 		c = w.startRun(p)
 	default:
 		take := &engine.TakePermits{Principal: w.principalOf(p), RequestHash: secret(fmt.Sprint(len(w.sent))), Wait: w.wait()}
+		if w.chance(8) {
+			take.Peek, take.Wait = true, pick(w, 0, 0, 0, take.Wait)
+		}
 		for range pick(w, 1, 1, 1, 2, 3) {
 			take.Limits = append(take.Limits, w.rateLimit())
 		}
@@ -37,10 +40,16 @@ func (w *world) followUp(earlier engine.Command) engine.Command {
 	switch c := earlier.(type) {
 	case *engine.TakePermits:
 		if l := c.Limits[0]; w.chance(10) {
-			return &engine.ResetLimiter{Principal: c.Principal, RequestHash: secret(fmt.Sprint(len(w.sent))), Path: l.Path, Key: l.Key}
+			return &engine.ResetLimiter{
+				Principal: c.Principal, RequestHash: secret(fmt.Sprint(len(w.sent))), Path: l.Path, Key: l.Key,
+				PeriodMs: pick(w, uint64(l.Period.Milliseconds()), uint64(l.Period.Milliseconds()), 1000*w.rng.Uint64N(2)),
+			}
 		}
 		poll := *c
 		poll.Wait, poll.Withdraw = pick(w, c.Wait, w.wait()), w.chance(6)
+		if w.chance(8) {
+			poll.Peek, poll.Wait = true, 0
+		}
 		return &poll
 	case *engine.StartRun:
 		finish := &engine.FinishRun{
@@ -55,8 +64,9 @@ func (w *world) followUp(earlier engine.Command) engine.Command {
 
 func (w *world) rateLimit() engine.RateLimit {
 	l := engine.RateLimit{
-		Path: pick(w, w.paths[0], pick(w, w.paths...)), Key: pick(w, "k", "k", "l", "m"),
-		Rate: 1 + w.rng.Uint64N(3), Period: pick(w, time.Second, 7*time.Second, time.Minute), Burst: 1 + w.rng.Uint64N(4),
+		Path: pick(w, w.paths[0], pick(w, w.paths...)), Key: pick(w, "k", "k", "", "", "l"),
+		Rate: 1 + w.rng.Uint64N(3), Burst: 1 + w.rng.Uint64N(4),
+		Period: pick(w, time.Second, 7*time.Second, 7*time.Second-1, time.Minute, time.Minute),
 	}
 	l.Cost = 1 + w.rng.Uint64N(l.Burst)
 	if w.chance(6) {
@@ -101,9 +111,10 @@ func (w *world) runID() string {
 // copyRecords adds random rate limiter, run and floor records to a CopyValues command, including some deletions.
 func (w *world) copyRecords(c *engine.CopyValues) {
 	for _, v := range c.Values {
+		bucket := &engine.Bucket{Rate: 1, Period: time.Minute, Used: 1, Fraction: 7}
 		run := &engine.Run{Path: v.Path, ID: "v1", State: engine.RunState(1 + w.rng.IntN(4)), Attempts: 1, Token: 1}
 		r := pick(w,
-			engine.CopiedValue{Kind: engine.RecordLimiter, ID: "k", Bucket: &engine.Bucket{Rate: 1, Period: time.Minute, Used: 1, Fraction: 7}},
+			engine.CopiedValue{Kind: engine.RecordLimiter, ID: "60000/k", Bucket: bucket},
 			engine.CopiedValue{Kind: engine.RecordRun, ID: "nv1", Run: run, NonceHash: "1", ExpiresIn: pick(w, 0, 5*time.Second)},
 			engine.CopiedValue{Kind: engine.RecordFloor, Floor: "1970-01-01T00:00:03Z"})
 		r.Path, r.Principal = v.Path, v.Principal

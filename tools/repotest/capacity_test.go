@@ -22,26 +22,27 @@ import (
 // limitChecks maps each place that enforces a limit to its entries in package capacity. A nil value
 // needs a comment that explains why there is no usage to report.
 var limitChecks = map[string][]*capacity.Limit{
-	"limitSessions":     {capacity.Sessions},
-	"limitLocks":        {capacity.Locks},
-	"limitMemory":       {capacity.MemoryBytes},
-	"limitValues":       {capacity.ValueBytes},
-	"limitRules":        {capacity.Policies},
-	"limitLimiters":     {capacity.RateLimiters},
-	"limitRuns":         {capacity.RunRecords},
-	"b.name":            {capacity.RateLimiters, capacity.RunRecords},
-	"limitRateReceipts": {capacity.RateReceipts},
-	"limitRateWaiters":  {capacity.RateWaiters},
-	"limitRequests":     {capacity.LockRequests},
-	"limitHoldings":     {capacity.SessionLocks},
-	"limitWaits":        {capacity.SessionWaiters},
-	"limitWaitsOnLock":  {capacity.SessionWaiters},
-	"limitLeases":       {capacity.WaitingLeases},
-	"limitCount":        {capacity.Reentries},
-	"limitPlaces":       nil, // the size of one request
-	"limitPriority":     nil, // a field of one request
-	"limitValued":       nil, // the work of one request
-	"limitAtOnce":       nil, // resets with each log entry
+	"limitSessions":      {capacity.Sessions},
+	"limitLocks":         {capacity.Locks},
+	"limitMemory":        {capacity.MemoryBytes},
+	"limitValues":        {capacity.ValueBytes},
+	"limitRules":         {capacity.Policies},
+	"limitLimiters":      {capacity.RateLimiters},
+	"limitRuns":          {capacity.RunRecords},
+	"limitKeyedLimiters": {capacity.RateLimiters},
+	"b.name":             {capacity.RateLimiters, capacity.RunRecords},
+	"limitRateReceipts":  {capacity.RateReceipts},
+	"limitRateWaiters":   {capacity.RateWaiters},
+	"limitRequests":      {capacity.LockRequests},
+	"limitHoldings":      {capacity.SessionLocks},
+	"limitWaits":         {capacity.SessionWaiters},
+	"limitWaitsOnLock":   {capacity.SessionWaiters},
+	"limitLeases":        {capacity.WaitingLeases},
+	"limitCount":         {capacity.Reentries},
+	"limitPlaces":        nil, // the size of one request
+	"limitPriority":      nil, // a field of one request
+	"limitValued":        nil, // the work of one request
+	"limitAtOnce":        nil, // resets with each log entry
 
 	`"sessions of this principal"`:                 {capacity.SessionQuota},
 	`"locks held or waited for by this principal"`: {capacity.LockQuota},

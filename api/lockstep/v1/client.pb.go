@@ -9091,8 +9091,9 @@ type Leftover struct {
 	// The token of the persistent lock, or of the grant that triggered the lock delay.
 	Token     uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	Principal string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
-	// The hash of a rate limiter's key. See ResetLimiter.key_hash.
+	// The hash of a rate limiter's key, if it has one, and its period. See ResetLimiter.
 	KeyHash       string `protobuf:"bytes,5,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
+	PeriodMs      uint64 `protobuf:"varint,6,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9160,6 +9161,13 @@ func (x *Leftover) GetKeyHash() string {
 		return x.KeyHash
 	}
 	return ""
+}
+
+func (x *Leftover) GetPeriodMs() uint64 {
+	if x != nil {
+		return x.PeriodMs
+	}
+	return 0
 }
 
 // AccessRule grants permissions on a path and everything below it.
@@ -16079,13 +16087,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fLeftoverList\x123\n" +
 	"\tleftovers\x18\x01 \x03(\v2\x15.lockstep.v1.LeftoverR\tleftovers\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\x91\x02\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xae\x02\n" +
 	"\bLeftover\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12.\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1a.lockstep.v1.Leftover.KindR\x04kind\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1c\n" +
 	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12\x19\n" +
-	"\bkey_hash\x18\x05 \x01(\tR\akeyHash\"r\n" +
+	"\bkey_hash\x18\x05 \x01(\tR\akeyHash\x12\x1b\n" +
+	"\tperiod_ms\x18\x06 \x01(\x04R\bperiodMs\"r\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tKIND_LOCK\x10\x01\x12\x13\n" +

@@ -50,7 +50,10 @@ type RateLimitServiceTakeRequest struct {
 	// retry_after_ms with the remaining wait_ms. It loses its place in the queue if the retry is 3 seconds late.
 	Poll bool `protobuf:"varint,10,opt,name=poll,proto3" json:"poll,omitempty"`
 	// Remove the request with this ID and these limits from the queue. Nothing is charged or refunded.
-	Withdraw      bool `protobuf:"varint,11,opt,name=withdraw,proto3" json:"withdraw,omitempty"`
+	Withdraw bool `protobuf:"varint,11,opt,name=withdraw,proto3" json:"withdraw,omitempty"`
+	// Report whether the request would be allowed, without consuming permits or changing any limiter.
+	// Cannot be combined with wait_ms or withdraw.
+	Peek          bool `protobuf:"varint,12,opt,name=peek,proto3" json:"peek,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +165,13 @@ func (x *RateLimitServiceTakeRequest) GetWithdraw() bool {
 	return false
 }
 
+func (x *RateLimitServiceTakeRequest) GetPeek() bool {
+	if x != nil {
+		return x.Peek
+	}
+	return false
+}
+
 // The first three fields are always present. The numeric fields hold integers, but are declared as
 // doubles because 64-bit integers would be encoded as JSON strings.
 type RateLimitServiceTakeResponse struct {
@@ -250,7 +260,9 @@ type ResetLimiter struct {
 	// The key, if it is not valid UTF-8. The node appends it to `key`.
 	BinaryKey []byte `protobuf:"bytes,4,opt,name=binary_key,json=binaryKey,proto3" json:"binary_key,omitempty"`
 	// The hash of the key, as returned by ListLeftovers. It cannot be combined with a key.
-	KeyHash       string `protobuf:"bytes,5,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
+	KeyHash string `protobuf:"bytes,5,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
+	// The limiter's period, which is required.
+	PeriodMs      uint64 `protobuf:"varint,6,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -320,6 +332,13 @@ func (x *ResetLimiter) GetKeyHash() string {
 	return ""
 }
 
+func (x *ResetLimiter) GetPeriodMs() uint64 {
+	if x != nil {
+		return x.PeriodMs
+	}
+	return 0
+}
+
 type RateLimitServiceResetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -367,6 +386,7 @@ type TakePermits struct {
 	// The remaining wait time. Use 0 to return immediately or -1 to wait indefinitely.
 	WaitNs        int64 `protobuf:"varint,3,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
 	Withdraw      bool  `protobuf:"varint,4,opt,name=withdraw,proto3" json:"withdraw,omitempty"`
+	Peek          bool  `protobuf:"varint,5,opt,name=peek,proto3" json:"peek,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -429,11 +449,18 @@ func (x *TakePermits) GetWithdraw() bool {
 	return false
 }
 
+func (x *TakePermits) GetPeek() bool {
+	if x != nil {
+		return x.Peek
+	}
+	return false
+}
+
 // RateLimit specifies a limiter, its settings and the number of permits to consume.
 type RateLimit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	// The limiter key. Only a hash is written to the log (the first 16 bytes of its SHA-256, in hexadecimal).
+	// The optional key. Only a hash is written to the log (the first 16 bytes of its SHA-256, in hexadecimal).
 	Key           []byte `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Rate          uint64 `protobuf:"varint,3,opt,name=rate,proto3" json:"rate,omitempty"`
 	PeriodNs      int64  `protobuf:"varint,4,opt,name=period_ns,json=periodNs,proto3" json:"period_ns,omitempty"`
@@ -681,7 +708,7 @@ var File_lockstep_v1_ratelimit_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_ratelimit_proto_rawDesc = "" +
 	"\n" +
-	"\x1blockstep/v1/ratelimit.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\x8d\x04\n" +
+	"\x1blockstep/v1/ratelimit.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xa1\x04\n" +
 	"\x1bRateLimitServiceTakeRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -695,7 +722,8 @@ const file_lockstep_v1_ratelimit_proto_rawDesc = "" +
 	"request_id\x18\t \x01(\tR\trequestId\x12\x12\n" +
 	"\x04poll\x18\n" +
 	" \x01(\bR\x04poll\x12\x1a\n" +
-	"\bwithdraw\x18\v \x01(\bR\bwithdraw\x1a\xa5\x01\n" +
+	"\bwithdraw\x18\v \x01(\bR\bwithdraw\x12\x12\n" +
+	"\x04peek\x18\f \x01(\bR\x04peek\x1a\xa5\x01\n" +
 	"\x05Limit\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -716,7 +744,7 @@ const file_lockstep_v1_ratelimit_proto_rawDesc = "" +
 	"\b_allowedB\f\n" +
 	"\n" +
 	"_remainingB\x11\n" +
-	"\x0f_retry_after_ms\"\x8d\x01\n" +
+	"\x0f_retry_after_ms\"\xaa\x01\n" +
 	"\fResetLimiter\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1d\n" +
@@ -724,14 +752,16 @@ const file_lockstep_v1_ratelimit_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
 	"binary_key\x18\x04 \x01(\fR\tbinaryKey\x12\x19\n" +
-	"\bkey_hash\x18\x05 \x01(\tR\akeyHash\"\x1f\n" +
-	"\x1dRateLimitServiceResetResponse\"\x91\x01\n" +
+	"\bkey_hash\x18\x05 \x01(\tR\akeyHash\x12\x1b\n" +
+	"\tperiod_ms\x18\x06 \x01(\x04R\bperiodMs\"\x1f\n" +
+	"\x1dRateLimitServiceResetResponse\"\xa5\x01\n" +
 	"\vTakePermits\x12.\n" +
 	"\x06limits\x18\x01 \x03(\v2\x16.lockstep.v1.RateLimitR\x06limits\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\x12\x17\n" +
 	"\await_ns\x18\x03 \x01(\x03R\x06waitNs\x12\x1a\n" +
-	"\bwithdraw\x18\x04 \x01(\bR\bwithdraw\"\x8c\x01\n" +
+	"\bwithdraw\x18\x04 \x01(\bR\bwithdraw\x12\x12\n" +
+	"\x04peek\x18\x05 \x01(\bR\x04peek\"\x8c\x01\n" +
 	"\tRateLimit\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x12\n" +

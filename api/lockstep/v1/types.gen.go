@@ -749,6 +749,7 @@ func (x *TakePermits) encode(e *encoder) {
 	e.text(18, x.RequestId)
 	e.number(24, uint64(x.WaitNs))
 	e.number(32, protowire.EncodeBool(x.Withdraw))
+	e.number(40, protowire.EncodeBool(x.Peek))
 }
 
 func (x *TakePermits) decode(d *decoder) {
@@ -765,6 +766,8 @@ func (x *TakePermits) decode(d *decoder) {
 			x.WaitNs = int64(d.number())
 		case 32:
 			x.Withdraw = d.number() != 0
+		case 40:
+			x.Peek = d.number() != 0
 		default:
 			d.giveUp()
 		}

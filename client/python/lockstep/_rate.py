@@ -47,7 +47,11 @@ class RateLimiter:
         self._get_core, self._limit = get_core, limit
 
     def for_key(self, key: str) -> RateLimiter:
-        """Returns a limiter with the same settings and a separate bucket. The key may be untrusted input."""
+        """Returns a limiter with the same settings and a separate bucket. The key can be any string.
+
+        Each bucket counts toward a quota until it has refilled. A flood of invented keys can therefore make
+        calls for other keys raise Exhausted, but does not affect limiters without a key.
+        """
         if not isinstance(key, str):
             raise TypeError(f"key must be a str, not {type(key).__name__}")
         key = re.sub("[\ud800-\udfff]", lambda lone: f"\ufffd{ord(lone[0]):x}", key)  # UTF-8 has no surrogates
@@ -79,9 +83,17 @@ class RateLimiter:
 
     wait = blocking(wait_async)
 
+    async def peek_async(self) -> RateResult:
+        """Returns whether one permit is available and how many remain, without consuming any or creating a bucket."""
+        body = {**self._limit, "peek": True}
+        return _result_of(await Request(self._get_core(), "RateLimitService/Take", body).wait())
+
+    peek = blocking(peek_async)
+
     async def reset_async(self) -> None:
-        """Refills the bucket. Other keys are not affected."""
-        body = {"path": self._limit["path"], "key": self._limit["key"], "requestId": os.urandom(16).hex()}
+        """Refills the bucket. Other keys and periods are not affected."""
+        body = {name: self._limit[name] for name in ("path", "key", "periodMs")}
+        body["requestId"] = os.urandom(16).hex()
         await Request(self._get_core(), "RateLimitService/Reset", body, stays=True).wait()
 
     reset = blocking(reset_async)
@@ -118,7 +130,10 @@ async def take_all(get_core: Callable[[], Core], charges: Sequence[Charge], wait
     if not charges or not all(isinstance(charge, Charge) and charge.limiter._get_core == get_core for charge in charges):
         raise TypeError("take_all needs charges from this client's limiters, such as limiter.cost(1)")
     limits = [{**charge.limiter._limit, "cost": charge.permits} for charge in charges]
-    response = await _Take(get_core(), limits, check_wait(wait)).send()
+    return _result_of(await _Take(get_core(), limits, check_wait(wait)).send())
+
+
+def _result_of(response: Json) -> RateResult:
     return RateResult(response["allowed"], int(response["remaining"]), response["retryAfterMs"] / 1000)
 
 
@@ -130,7 +145,7 @@ class _Take(WaitingRequest):
     def __init__(self, core: Core, limits: list[Json], wait: float) -> None:
         first, *others = sorted(limits, key=itemgetter("path"))  # the server routes by the smallest path
         super().__init__(core, "RateLimitService/Take", {**first, "and": others, "requestId": os.urandom(16).hex(), "poll": True}, wait)
-        self._limiters = tuple({f"rate {limit['path']} {limit['key']}" for limit in limits})
+        self._limiters = tuple({f"rate {limit['path']} {limit['periodMs']} {limit['key']}" for limit in limits})
         self._poll_at = -math.inf
 
     def heard_at(self) -> float:

@@ -207,6 +207,10 @@ class Call:
     async def op_wait(self) -> None:
         await self.limiter(self.paths[0]).wait_async(**self.options(wait=float))
 
+    async def op_peek(self) -> str:
+        result = await self.limiter(self.paths[0]).peek_async()
+        return f"{result.allowed:d} {result.remaining} {result.retry_after}"
+
     async def op_reset(self) -> None:
         await self.limiter(self.paths[0]).reset_async()
 

@@ -46,7 +46,7 @@ export class RateLimits {
 
   /** The methods do not use `this`, so they can be destructured. */
   #limiter(limit: Omit<Limit, "cost">): RateLimiter {
-    const { path, key, burst } = limit;
+    const { path, key, periodMs, burst } = limit;
     const limiter: RateLimiter = {
       forKey: (key) => this.#limiter({ ...limit, key: encodeKey(key) }),
       cost: (permits) => {
@@ -62,8 +62,12 @@ export class RateLimits {
         const { allowed, retryAfterMs } = await limiter.take(permits, { waitMs, signal });
         if (!allowed) throw new NotAcquiredError(`${path}: rate limit exceeded, retry after ${retryAfterMs} ms`, "rate_limited");
       },
+      peek: async () => {
+        const { allowed, remaining, retryAfterMs } = await this.channel().call("send", "RateLimitService/Take", { ...limit, peek: true });
+        return { allowed, remaining, retryAfterMs };
+      },
       reset: async () => {
-        await this.channel().call("send", "RateLimitService/Reset", { path, key, requestId: randomUUID() }, { stays: true });
+        await this.channel().call("send", "RateLimitService/Reset", { path, key, periodMs, requestId: randomUUID() }, { stays: true });
       },
     };
     return limiter;

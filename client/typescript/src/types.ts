@@ -243,7 +243,12 @@ export interface Charge {
 
 /** A handle for one token bucket. By default, a call charges one permit. */
 export interface RateLimiter {
-  /** Returns a limiter with the same settings and a separate bucket. The key may be untrusted input. */
+  /**
+   * Returns a limiter with the same settings and a separate bucket. The key can be any string.
+   *
+   * Each bucket counts toward a quota until it has refilled. A flood of invented keys can therefore make
+   * calls for other keys reject with ExhaustedError, but does not affect limiters without a key.
+   */
   forKey(key: string): RateLimiter;
   /** Consumes permits if they are available immediately. */
   allow(permits?: number): Promise<boolean>;
@@ -253,6 +258,8 @@ export interface RateLimiter {
   wait(permits?: number, options?: RateOptions): Promise<void>;
   /** Returns a charge for `Client.takeAll`. */
   cost(permits: number): Charge;
-  /** Refills the bucket. Other keys are not affected. */
+  /** Returns whether one permit is available and how many remain, without consuming any or creating a bucket. */
+  peek(): Promise<RateResult>;
+  /** Refills the bucket. Other keys and periods are not affected. */
   reset(): Promise<void>;
 }

@@ -144,6 +144,10 @@ const operations: Record<string, (call: Call) => unknown> = {
     return `${Number(allowed)} ${remaining} ${retryAfterMs / 1000}`;
   },
   wait: ({ limiter, ms, canceler: { signal } }) => limiter().wait(1, { waitMs: ms("wait"), signal }),
+  async peek({ limiter }) {
+    const { allowed, remaining, retryAfterMs } = await limiter().peek();
+    return `${Number(allowed)} ${remaining} ${retryAfterMs / 1000}`;
+  },
   reset: ({ limiter }) => limiter().reset(),
 
   async watch(call) {

@@ -32,9 +32,9 @@ func (c *call) runRecipe(ctx context.Context, cl *client.Client) (any, error) {
 		for _, path := range c.paths {
 			charges = append(charges, c.limiter(cl, path).Cost(c.number("cost")))
 		}
-		result, err := ratelimit.TakeAll(ctx, c.duration("wait"), charges...)
-		allowed, err := digit(result.Allowed, err)
-		return fmt.Sprint(allowed, result.Remaining, result.RetryAfter.Seconds()), err
+		return formatRateResult(ratelimit.TakeAll(ctx, c.duration("wait"), charges...))
+	case "peek":
+		return formatRateResult(c.limiter(cl, c.paths[0]).Peek(ctx))
 	case "wait":
 		if c.has("wait") {
 			var cancel context.CancelFunc
@@ -69,6 +69,11 @@ func (c *call) once(ctx context.Context, cl *client.Client) (bool, error) {
 func (c *call) limiter(cl *client.Client, path string) *ratelimit.Limiter {
 	options := given(c, map[string]ratelimit.Option{"burst": ratelimit.WithBurst(c.number("burst"))})
 	return ratelimit.New(cl, path, c.number("rate"), c.duration("period"), options...).ForKey(c.args["key"])
+}
+
+func formatRateResult(result ratelimit.Result, err error) (string, error) {
+	allowed, err := digit(result.Allowed, err)
+	return fmt.Sprint(allowed, result.Remaining, result.RetryAfter.Seconds()), err
 }
 
 func digit(yes bool, err error) (int, error) {

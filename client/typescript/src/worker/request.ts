@@ -53,7 +53,7 @@ export class Take extends WaitingRequest {
 
   constructor(context: Context, terms: Terms, limits: Limit[]) {
     const [first, ...and] = limits;
-    const limiters = limits.map(({ path, key }) => `rate ${path} ${key}`);
+    const limiters = limits.map(({ path, periodMs, key }) => `rate ${path} ${periodMs} ${key}`);
     super(context, terms, "RateLimitService/Take", { ...first, and, requestId: randomUUID(), poll: true }, limiters);
     this.#limiters = JSON.stringify(limiters);
   }

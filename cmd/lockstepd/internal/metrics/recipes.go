@@ -8,7 +8,7 @@ import (
 
 // rateDecided counts a rate limit decision. It is attributed to the namespace of the first limit in the request.
 func (l *leaderMetrics) rateDecided(c *engine.TakePermits, d *engine.RateDecision) {
-	if c.Withdraw {
+	if c.Withdraw || c.Peek {
 		return
 	}
 	decision := "denied"
