@@ -39,7 +39,7 @@ var writers = map[string]any{
 		return Fprintf(w, "%s\n", Blocked(x, waiter))
 	},
 	"WriteHistory": WriteHistory, "WriteLocks": writeLocks, "WriteSessions": writeSessions,
-	"WriteWaitGraph": WriteWaitGraph, "WriteRuns": WriteRuns,
+	"WriteWaitGraph": WriteWaitGraph, "WriteRuns": WriteRuns, "WriteLimiter": WriteLimiter,
 	"WriteWaiters": WriteWaiters, "WriteMembers": WriteMembers, "WriteReleased": WriteReleased, "WriteRules": WriteRules,
 	"WriteUsage": WriteUsage, "WriteLeftovers": WriteLeftovers,
 	"WriteDeadlocks": WriteDeadlocks, "WriteStatus": WriteStatus, "WriteTop": WriteTop,

@@ -13,6 +13,7 @@ func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
 		waitersCommand(conn, out),
 		sessionsCommand(conn, out),
 		runsCommand(conn, out),
+		limiterCommand(conn, out),
 		explainCommand(conn, out),
 		demoCommand(conn, out),
 		deadlocksCommand(conn, out),
