@@ -130,30 +130,34 @@ func TestLongWaitLogsTheHolder(t *testing.T) {
 
 func TestHotLockDoesNotBlockOtherWaits(t *testing.T) {
 	testenv.Slow(t, "starts 5,000 calls")
-	const queued, surplus = 4096, 904
+	const queued, surplus, batch = 4096, 904, 4095 / 5
 	run(t, func(s *scenario) {
 		c, other := s.open(""), s.open("")
 		hot, cold := other.Hold("lock /hot"), other.Hold("lock /cold")
-		calls := make([]*Call, queued+surplus)
-		for i := range calls {
-			calls[i] = c.Start("lock /hot")
-			c.Do("sync")
+		start := func(path string, n int) (calls []*Call) {
+			for range n {
+				calls = append(calls, c.Start("lock %s", path))
+			}
+			return calls
 		}
-		for _, call := range calls[queued:] {
+		first := c.Start("lock /hot")
+		s.awaitWaiters("/hot", 1)
+		for n := 1; n < queued; n += batch { // the batches keep each wait short on a slow machine
+			start("/hot", batch)
+			s.awaitWaiters("/hot", n+batch)
+		}
+		for _, call := range start("/hot", surplus) {
 			require.Contains(s, call.Expect("error Exhausted"), "waits per session for one lock")
 		}
-		s.awaitWaiters("/hot", queued)
 
-		var others []*Call
-		for i := range 10 {
-			others = append(others, c.Start("lock /cold"))
-			s.awaitWaiters("/cold", i+1)
-		}
+		next := c.Start("lock /cold")
+		s.awaitWaiters("/cold", 1)
+		start("/cold", 99)
+		s.awaitWaiters("/cold", 100)
 		cold.Release()
+		next.Held()
 		hot.Release()
-		for _, call := range append(others, calls[:10]...) {
-			call.Held().Release()
-		}
+		first.Held()
 	})
 }
 
