@@ -59,7 +59,7 @@ func (x codec) keyedRecord(r *keyedRecord) codec {
 		if !x.writes() {
 			r.run = new(attempt)
 		}
-		return x.run(&r.run.Run).string(&r.run.nonceHash).logTime(&r.run.started)
+		return x.run(&r.run.Run).string(&r.run.nonceHash).logTime(&r.run.started).string(&r.floor)
 	case RecordFloor:
 		return x.string(&r.floor)
 	default:

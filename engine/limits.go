@@ -162,7 +162,8 @@ func (l Limits) RateReceipts() uint64 { return max(64, 2*uint64(l.Locks)) }
 // RateWaiters returns the maximum number of queued requests across all rate limiters.
 func (l Limits) RateWaiters() uint64 { return max(8, uint64(l.Locks)/20) }
 
-// Runs returns the maximum number of run records. A job's RecordFloor counts as one record.
+// Runs returns the maximum number of run records. A job's floor only counts as a record if the
+// job has no scheduled runs.
 func (l Limits) Runs() uint64 { return max(8, uint64(l.Locks)/2) }
 
 // scheduledRunsKept returns how many scheduled runs to keep per job, given the total number of run

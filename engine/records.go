@@ -49,7 +49,7 @@ type keyedRecord struct {
 	// expires is the time of the record's next expiry check, or 0 if it never expires.
 	expires LogTime
 
-	// The key's kind determines which of these is set.
+	// The key's kind determines which of these is set. A job's oldest scheduled run can also have a floor.
 	limiter
 	run   *attempt
 	floor string

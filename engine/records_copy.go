@@ -44,7 +44,7 @@ func (v *View) recordsInRange(in routes.Range, after RecordKey) iter.Seq[*keyedR
 
 // copyAt exports the record's state as of now. It uses relative times because log time differs between clusters.
 func (r *keyedRecord) copyAt(now LogTime) CopiedValue {
-	v := CopiedValue{Kind: r.key.Kind, Path: r.key.Path, ID: r.key.ID, Principal: r.principal}
+	v := CopiedValue{Kind: r.key.Kind, Path: r.key.Path, ID: r.key.ID, Principal: r.principal, Floor: r.floor}
 	switch r.key.Kind {
 	case RecordLimiter:
 		v.Bucket = new(r.bucket.after(now.Sub(r.updated)))
@@ -55,7 +55,6 @@ func (r *keyedRecord) copyAt(now LogTime) CopiedValue {
 			v.ExpiresIn = max(r.expires.Sub(now), 1)
 		}
 	case RecordFloor:
-		v.Floor = r.floor
 	}
 	return v
 }
@@ -81,6 +80,9 @@ func (v *CopiedValue) checkRecord() string {
 		want.Run = v.Run
 		want.NonceHash = v.NonceHash
 		want.ExpiresIn = max(v.ExpiresIn, 0)
+		if isScheduled(v.Run.ID) && isScheduled(v.Floor) {
+			want.Floor = v.Floor
+		}
 		what = firstOf(checkHash(v.NonceHash), v.Run.check())
 	case v.Kind == RecordFloor && v.ID == "" && isScheduled(v.Floor):
 		want.Floor = v.Floor
@@ -121,7 +123,7 @@ func (e *Engine) putCopiedRecord(v *CopiedValue) {
 	if !v.hasRecord() {
 		return
 	}
-	r := &keyedRecord{key: v.key(), principal: v.Principal}
+	r := &keyedRecord{key: v.key(), principal: v.Principal, floor: v.Floor}
 	switch v.Kind {
 	case RecordLimiter:
 		r.limiter = limiter{bucket: *v.Bucket, updated: e.time}
@@ -132,7 +134,6 @@ func (e *Engine) putCopiedRecord(v *CopiedValue) {
 			r.expires = expiryAfter(e.time, v.ExpiresIn)
 		}
 	case RecordFloor:
-		r.floor = v.Floor
 	}
 	e.insertRecord(r)
 }

@@ -23,7 +23,7 @@ func takeOf(n int, path string, wait Waiting) *TakePermits {
 
 func minuteID(n int) string { return time.Unix(int64(n)*60, 0).UTC().Format(time.RFC3339) }
 
-// recordCommands creates every kind of keyed record, given an exclusive grant on /a with token 1.
+// recordCommands creates rate limiters, runs and a floor, given an exclusive grant on /a with token 1.
 func recordCommands(principal string) []Command {
 	commands := []Command{takeOf(1, "/a", NoWait), takeOf(2, "/a", WaitForever)}
 	for i := range 4 {
@@ -37,7 +37,13 @@ func recordCommands(principal string) []Command {
 func withRecords() *Engine {
 	e := New(Config{Epoch: 1, Limits: smallLimits()})
 	commands := []Command{openOf(1), &Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive}}
-	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: append(commands, recordCommands("p")...)}})
+	commands = append(commands, recordCommands("p")...)
+	commands = append(commands, // leave a RecordFloor
+		&Acquire{Request: Request{Session: 1, Sequence: 2}, Owner: 1, Path: "/b", Mode: Exclusive},
+		&StartRun{Principal: "p", Path: "/b", ID: minuteID(1), Token: 2},
+		&FinishRun{Principal: "p", Path: "/b", ID: minuteID(1), Outcome: RunSucceeded},
+		&DeleteRun{Principal: "p", Path: "/b", ID: minuteID(1), Prune: true})
+	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: commands}})
 	return e
 }
 
@@ -58,7 +64,7 @@ func (w *world) recordOne(t *rapid.T) Command {
 		return &FinishRun{Principal: "p", Path: r.Path, ID: r.ID, NonceHash: fmt.Sprint(r.Token), Outcome: outcome}
 	case kind < 7 && len(runs) > 0:
 		r := oneOf(t, runs, "run")
-		return &DeleteRun{Principal: "p", Path: r.Path, ID: r.ID, Token: r.Token + Token(pick(t, 2, "wrong"))}
+		return &DeleteRun{Principal: "p", Path: r.Path, ID: r.ID, Token: r.Token + Token(pick(t, 2, "wrong")), Prune: pick(t, 3, "prune") == 0}
 	case kind == 7:
 		return &ResetLimiter{Principal: "q", RequestHash: hashOf(len(w.sent)), Path: path, PeriodMs: 1000}
 	}

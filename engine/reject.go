@@ -193,7 +193,7 @@ func detail(reason Reason, c Cause) string {
 func remedyFor(limit, usual string) string {
 	switch {
 	case strings.HasPrefix(limit, limitRuns):
-		return "delete old runs"
+		return "delete the history of retired jobs with `lockstep runs prune PATH`"
 	case strings.HasPrefix(limit, limitLimiters):
 		return "wait for existing limiters to refill"
 	default:

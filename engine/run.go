@@ -93,10 +93,14 @@ type DeleteRun struct {
 	// If ClearFloor is set, the command deletes the job's history cutoff (see RecordFloor) instead of a
 	// run, provided that the cutoff is not later than the timestamp in ID.
 	ClearFloor bool
+	// If Prune is set, the command deletes up to MaxPrunedRuns of the job's oldest scheduled runs at or
+	// before the timestamp in ID, and raises the floor past them. A run in progress is kept.
+	Prune bool
 }
 
 // RunChange reports that a run changed state or was deleted by DeleteRun. It is separate from Event
-// because it is not delivered to watches. For a deleted floor, only Path and ID are set.
+// because it is not delivered to watches. For a deleted floor or the last of several pruned runs, only
+// Path and ID are set.
 type RunChange struct {
 	Run
 	Deleted bool
@@ -139,10 +143,14 @@ func (c *FinishRun) check() string {
 }
 
 func (c *DeleteRun) check() string {
-	if c.ClearFloor && !isScheduled(c.ID) {
-		return "to clear a floor, the ID must be a timestamp"
+	isSingleRun := !c.ClearFloor && !c.Prune
+	switch {
+	case c.ClearFloor && c.Prune:
+		return "prune the runs and clear the floor in separate requests"
+	case !isSingleRun && !isScheduled(c.ID):
+		return "to prune runs or clear a floor, the ID must be a timestamp"
 	}
-	return firstOf(checkRun(c.Principal, c.Path, c.ID), checkSome("token", c.Token > 0 || c.ClearFloor))
+	return firstOf(checkRun(c.Principal, c.Path, c.ID), checkSome("token", c.Token > 0 || !isSingleRun))
 }
 
 func (r *keyedRecord) isRunning() bool { return r != nil && r.run != nil && r.run.State == RunRunning }
@@ -169,10 +177,10 @@ func (e *Engine) startRun(c *StartRun) Result {
 	}
 	next := &keyedRecord{key: key, principal: c.Principal, run: &attempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, started: e.time}}
 	if found {
-		next.principal = r.principal
+		next.principal, next.floor = r.principal, r.floor
 		next.run.Attempts += r.run.Attempts
 		e.deleteRecord(r)
-	} else if rejection := e.admitNewRun(u, key); rejection != nil {
+	} else if rejection := e.admitNewRun(u, next); rejection != nil {
 		return rejection
 	}
 	e.insertRecord(next)
@@ -259,7 +267,9 @@ func (e *Engine) deleteRun(c *DeleteRun) Result {
 	key := runKey(c.Path, c.ID)
 	switch r, found := cow.Get(&e.records, key); {
 	case c.ClearFloor:
-		e.clearFloor(key)
+		e.clearFloor(c.Path, c.ID)
+	case c.Prune:
+		e.pruneRuns(key)
 	case !found:
 	case r.run.Token != c.Token:
 		return e.reject(ReasonRunUnknown)
@@ -267,7 +277,7 @@ func (e *Engine) deleteRun(c *DeleteRun) Result {
 		return e.reject(ReasonRunActive)
 	default:
 		e.reportRun(RunChange{Run: r.run.Run, Deleted: true})
-		e.deleteRecord(r)
+		e.removeRun(r, r.floor)
 	}
 	return &Done{Position: e.position()}
 }

@@ -13,6 +13,12 @@ import (
 // Each job keeps a limited history of scheduled runs. Its floor is the latest scheduled time that has
 // been evicted. A time at or before the floor may already have run, so it cannot be started unless its
 // record still exists.
+//
+// The floor is stored in the job's oldest scheduled run, or in a RecordFloor if there is none. Evicting
+// a run therefore never needs capacity, and a job with any history can always replace its oldest record.
+
+// MaxPrunedRuns is the maximum number of run records that one DeleteRun command deletes.
+const MaxPrunedRuns = 100
 
 const (
 	// These prefixes of RecordKey.ID keep a job's scheduled runs together.
@@ -38,41 +44,103 @@ func runKey(path, id string) RecordKey {
 	return RecordKey{RecordRun, path, namedPrefix + id}
 }
 
-// floorOf returns a job's floor record and the floor time in RecordKey.ID format. It returns nil and
-// "" if the job has no floor.
-func (st *state) floorOf(path string) (r *keyedRecord, id string) {
-	r, found := cow.Get(&st.records, RecordKey{Kind: RecordFloor, Path: path})
-	if !found {
-		return nil, ""
-	}
-	return r, runKey(path, r.floor).ID
-}
+// isAfter reports whether the scheduled time a is later than b. An empty string precedes all times.
+func isAfter(a, b string) bool { return strings.TrimSuffix(a, "Z") > strings.TrimSuffix(b, "Z") }
 
-// admitNewRun frees capacity for a new run record. If it cannot, it returns a rejection and leaves the
-// state unchanged.
-func (e *Engine) admitNewRun(u *user, key RecordKey) Result {
-	_, runs := e.recordTotals()
-	if !strings.HasPrefix(key.ID, scheduledPrefix) {
-		return e.checkRecordCapacity(u, &runBudget, runs, key.Path)
-	}
-	floor, floorID := e.floorOf(key.Path)
-	evicted := e.runsToEvict(key.Path, e.runWindow(u, key.Path, runs))
-	if key.ID <= floorID || len(evicted) > 0 && key.ID < evicted[len(evicted)-1].key.ID {
-		return e.reject(ReasonRunTooOld)
-	}
-	freed := len(evicted)
-	if floor == nil {
-		freed-- // the first eviction also creates a RecordFloor
-	}
-	if freed <= 0 {
-		if rejection := e.checkRecordCapacity(u, &runBudget, runs, key.Path); rejection != nil {
-			return rejection
+// scheduledRuns yields a job's scheduled runs, oldest first.
+func (st *state) scheduledRuns(path string) iter.Seq[*keyedRecord] {
+	return func(yield func(*keyedRecord) bool) {
+		for key, r := range cow.From(&st.records, RecordKey{RecordRun, path, scheduledPrefix}) {
+			if key.Kind != RecordRun || key.Path != path || !yield(r) {
+				return
+			}
 		}
 	}
-	for _, r := range evicted {
-		e.forgetRun(r)
+}
+
+func (st *state) countScheduledRuns(path string) int {
+	end := cow.Rank(&st.records, RecordKey{RecordRun, path, afterScheduled})
+	return end - cow.Rank(&st.records, RecordKey{RecordRun, path, scheduledPrefix})
+}
+
+// oldestRecord returns the record that stores a job's floor, or nil if the job has no scheduled history.
+func (st *state) oldestRecord(path string) *keyedRecord {
+	if r, found := cow.Get(&st.records, RecordKey{Kind: RecordFloor, Path: path}); found {
+		return r
+	}
+	for r := range st.scheduledRuns(path) {
+		return r
 	}
 	return nil
+}
+
+// admitNewRun frees capacity for a new run record and sets its floor and principal. If it cannot, it
+// returns a rejection and leaves the state unchanged.
+func (e *Engine) admitNewRun(u *user, next *keyedRecord) Result {
+	path, id := next.key.Path, next.run.ID
+	checkCapacity := func() Result {
+		_, runs := e.recordTotals()
+		return e.checkRecordCapacity(u, &runBudget, runs, path)
+	}
+	oldest := e.oldestRecord(path)
+	if oldest == nil || !isScheduled(id) {
+		return checkCapacity()
+	}
+	_, runs := e.recordTotals()
+	window := e.runWindow(u, path, runs)
+	isWindowFull := func() bool { return e.countScheduledRuns(path) >= window }
+	isBeforeNext := func(r *keyedRecord) bool { return r != nil && (r.key.Kind == RecordFloor || r.key.ID < next.key.ID) }
+	if !isAfter(id, oldest.floor) || !isBeforeNext(oldest) && isWindowFull() {
+		return e.reject(ReasonRunTooOld)
+	}
+	if !isBeforeNext(oldest) { // a backfill, which must not evict later runs
+		if rejection := checkCapacity(); rejection != nil {
+			return rejection
+		}
+		next.floor = oldest.floor
+		e.touchRecord(oldest).floor = ""
+		return nil
+	}
+	// No evicted run is in progress, because the caller holds the job's lock and has no active run.
+	for range evictionsPerStart {
+		if !isBeforeNext(oldest) || oldest.key.Kind == RecordRun && !isWindowFull() && checkCapacity() == nil {
+			break
+		}
+		next.floor = laterOf(next.floor, oldest.floorAfterEviction())
+		next.principal = oldest.principal
+		e.deleteRecord(oldest)
+		oldest = e.oldestRecord(path)
+	}
+	// A caller without capacity leaves the charge with the evicted record's principal, so no usage grows.
+	if checkCapacity() == nil {
+		next.principal = u.Principal
+	}
+	if isBeforeNext(oldest) {
+		e.raiseFloor(oldest, next.floor)
+		next.floor = ""
+	}
+	return nil
+}
+
+func laterOf(a, b string) string {
+	if isAfter(a, b) {
+		return a
+	}
+	return b
+}
+
+// floorAfterEviction returns the lowest floor that keeps r and all earlier evicted runs from starting again.
+func (r *keyedRecord) floorAfterEviction() string {
+	if strings.HasPrefix(r.key.ID, scheduledPrefix) {
+		return laterOf(r.floor, r.run.ID)
+	}
+	return r.floor
+}
+
+func (e *Engine) raiseFloor(oldest *keyedRecord, floor string) {
+	if isAfter(floor, oldest.floor) {
+		e.touchRecord(oldest).floor = floor
+	}
 }
 
 // runWindow returns the number of scheduled runs to keep for a job. With the default limits, it drops
@@ -94,38 +162,48 @@ func (e *Engine) runWindow(u *user, path string, runs int) int {
 	return e.limits.scheduledRunsKept(runs)
 }
 
-// runsToEvict returns the oldest scheduled runs to evict for a new run. None of them can be in
-// progress, because a job has only one active run at a time.
-func (e *Engine) runsToEvict(path string, kept int) (evicted []*keyedRecord) {
-	oldest := RecordKey{RecordRun, path, scheduledPrefix}
-	count := cow.Rank(&e.records, RecordKey{RecordRun, path, afterScheduled}) - cow.Rank(&e.records, oldest)
-	for _, r := range cow.From(&e.records, oldest) {
-		if len(evicted) >= min(count+1-kept, evictionsPerStart) {
+// removeRun deletes a run record and raises the job's floor to at least the given time, which may be empty.
+func (e *Engine) removeRun(r *keyedRecord, floor string) {
+	e.deleteRecord(r)
+	if oldest := e.oldestRecord(r.key.Path); oldest != nil {
+		e.raiseFloor(oldest, floor)
+	} else if floor != "" {
+		e.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, floor: floor})
+	}
+}
+
+// pruneRuns evicts a job's oldest scheduled runs up to the given one, except for a run in progress.
+func (e *Engine) pruneRuns(upTo RecordKey) {
+	var pruned []*keyedRecord
+	for r := range e.scheduledRuns(upTo.Path) {
+		if r.key.ID > upTo.ID || len(pruned) == MaxPrunedRuns {
 			break
 		}
-		evicted = append(evicted, r)
+		if !r.isRunning() {
+			pruned = append(pruned, r)
+		}
 	}
-	return evicted
+	if len(pruned) == 0 {
+		return
+	}
+	e.reportRun(RunChange{Run: Run{Path: upTo.Path, ID: pruned[len(pruned)-1].run.ID}, Deleted: true})
+	for _, r := range pruned {
+		r, _ = cow.Get(&e.records, r.key) // raising the floor may have copied the record
+		e.removeRun(r, r.floorAfterEviction())
+	}
 }
 
-// forgetRun deletes a run. For a scheduled run, it also advances the job's history cutoff so that the
-// run cannot start again.
-func (e *Engine) forgetRun(r *keyedRecord) {
-	switch floor, floorID := e.floorOf(r.key.Path); {
-	case !strings.HasPrefix(r.key.ID, scheduledPrefix):
-	case floor == nil:
-		e.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, floor: r.run.ID})
-	case floorID < r.key.ID:
-		e.touchRecord(floor).floor = r.run.ID
+// clearFloor deletes a job's history cutoff, unless the cutoff is later than the given time.
+func (e *Engine) clearFloor(path, upTo string) {
+	r := e.oldestRecord(path)
+	if r == nil || r.floor == "" || isAfter(r.floor, upTo) {
+		return
 	}
-	e.deleteRecord(r)
-}
-
-// clearFloor deletes a job's history cutoff, unless the cutoff is later than the given run.
-func (e *Engine) clearFloor(upTo RecordKey) {
-	if floor, id := e.floorOf(upTo.Path); floor != nil && id <= upTo.ID {
-		e.reportRun(RunChange{Run: Run{Path: upTo.Path, ID: floor.floor}, Deleted: true})
-		e.deleteRecord(floor)
+	e.reportRun(RunChange{Run: Run{Path: path, ID: r.floor}, Deleted: true})
+	if r.key.Kind == RecordFloor {
+		e.deleteRecord(r)
+	} else {
+		e.touchRecord(r).floor = ""
 	}
 }
 
@@ -136,7 +214,7 @@ func (e *Engine) expireRun(r *keyedRecord) {
 		e.setExpiry(e.touchRecord(r), expiryAfter(e.time, expiryDeferral))
 		return
 	}
-	e.forgetRun(r)
+	e.removeRun(r, r.floorAfterEviction())
 }
 
 // Run looks up a run by job path and ID. It returns nil if the run does not exist or is not visible.
@@ -146,6 +224,15 @@ func (s *FilteredView) Run(path, id string) *Run {
 		return nil
 	}
 	return new(r.run.Run)
+}
+
+// RunFloor returns a job's floor. It returns "" if the job has none or is not visible.
+func (s *FilteredView) RunFloor(path string) string {
+	r := s.view.oldestRecord(path)
+	if r == nil || !s.Reads(path) || !s.view.Routes().Serves(path) {
+		return ""
+	}
+	return r.floor
 }
 
 // Runs yields the runs at and below prefix in path order, starting after the given run. Within a job,

@@ -44,6 +44,6 @@ func (s *scenario) run(w words) Command {
 		outcome, _ := byName[RunState](w.text("as", "succeeded"))
 		return &FinishRun{Principal: principal, Path: path, ID: id, NonceHash: nonce, Outcome: outcome}
 	default:
-		return &DeleteRun{Principal: principal, Path: path, ID: id, Token: token, ClearFloor: w.has("floor")}
+		return &DeleteRun{Principal: principal, Path: path, ID: id, Token: token, ClearFloor: w.has("floor"), Prune: w.has("prune")}
 	}
 }

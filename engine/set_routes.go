@@ -213,7 +213,7 @@ func (e *Engine) spread(s *session, c *Spread) Result {
 		return e.rejectRoutes("%s itself is locked or has a value, and no cluster would own it: see `lockstep explain PATH`", c.Path)
 	}
 	if e.countRecords(runBudget.kinds, authz.Span{From: c.Path, To: c.Path + "\x00"}) > 0 {
-		return e.rejectRoutes("%s itself has run records, and no cluster would own them: delete them first", c.Path)
+		return e.rejectRoutes("%s itself has run records, and no cluster would own them: see `lockstep runs prune --help`", c.Path)
 	}
 	route := next.Routes.Find(c.Path)
 	route.Range = c.slots()

@@ -342,7 +342,7 @@ func (x codec) body(v Command) codec {
 	case *FinishRun:
 		return x.string(&v.Principal).string(&v.Path).string(&v.ID).string(&v.NonceHash).byte((*uint8)(&v.Outcome))
 	case *DeleteRun:
-		return x.string(&v.Principal).string(&v.Path).string(&v.ID).token(&v.Token).bool(&v.ClearFloor)
+		return x.string(&v.Principal).string(&v.Path).string(&v.ID).token(&v.Token).bool(&v.ClearFloor).bool(&v.Prune)
 	case *AcceptRange:
 		return x.pathRange(&v.Range).token(&v.Number).uint(&v.Digest).uint(&v.Recopies).bool(&v.AllowLoss)
 	case *ActivateCluster:

@@ -37,7 +37,7 @@ var (
 	MemoryBytes  = define(Budget, "memory_bytes", "memory for grants, leases and waiters", addCluster)
 	ValueBytes   = define(Budget, "value_bytes", "total size of values", "clear unused values")
 	RateLimiters = define(Budget, "rate_limiters", "rate limiters that are refilling", "use fewer keys or shorter periods, or add a cluster")
-	RunRecords   = define(Budget, "run_records", "run records", "use `lockstep runs delete`, and set a retention period")
+	RunRecords   = define(Budget, "run_records", "run records", "use `lockstep runs prune`, and set a retention period")
 
 	RateReceipts = define(Cluster, "rate_receipts", "rate limit requests allowed in the last 30 s", "request permits in batches")
 	RateWaiters  = define(Cluster, "rate_waiters", "queued rate limit requests", "shorten the waits")

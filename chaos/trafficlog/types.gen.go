@@ -331,6 +331,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			ID:         b.DeleteRun.GetId(),
 			Token:      b.DeleteRun.GetToken(),
 			ClearFloor: b.DeleteRun.GetClearFloor(),
+			Prune:      b.DeleteRun.GetPrune(),
 		}
 	case *lockstepv1.ClientFrame_BindSession:
 		return history.Command{

@@ -22,7 +22,7 @@ func (c *call) startRun(ctx context.Context, m *lockstepv1.StartRun) (*lockstepv
 
 // deleteRun implements RunService.DeleteRun.
 func (c *call) deleteRun(ctx context.Context, m *lockstepv1.DeleteRun) (*lockstepv1.DeleteRunResponse, error) {
-	if m.GetToken() == 0 && !m.GetClearFloor() {
+	if m.GetToken() == 0 && !m.GetClearFloor() && !m.GetPrune() {
 		response, err := c.ask(ctx, frameOf(&lockstepv1.GetRun{Path: m.GetPath(), Id: m.GetId()}))
 		run := response.GetRunInfo().GetRun()
 		if run == nil {

@@ -79,6 +79,7 @@ type Command struct {
 	RetentionMs       uint64                 `json:"retention_ms,omitzero"`
 	Outcome           RunState               `json:"outcome,omitzero"`
 	ClearFloor        bool                   `json:"clear_floor,omitzero"`
+	Prune             bool                   `json:"prune,omitzero"`
 	ForHold           bool                   `json:"for_hold,omitzero"`
 	Stale             time.Duration          `json:"stale_ns,omitzero"`
 	Limit             uint32                 `json:"limit,omitzero"`

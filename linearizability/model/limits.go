@@ -70,6 +70,7 @@ const (
 	maxPollBackoff  = 250 * time.Millisecond
 	maxRunIDBytes   = 256
 	maxEvictions    = 4
+	maxPruned       = 100
 
 	// maxDrain is the maximum drain duration. movingHint is the retry delay suggested during a drain.
 	maxDrain        = time.Minute

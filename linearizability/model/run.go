@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 
@@ -48,8 +47,8 @@ func invalidRun(c *history.Command) bool {
 		return true
 	case c.Kind == history.CommandFinishRun:
 		return c.Outcome != history.RunSucceeded && c.Outcome != history.RunFailed
-	case c.ClearFloor:
-		return !scheduled(c.ID)
+	case c.ClearFloor, c.Prune:
+		return !scheduled(c.ID) || c.ClearFloor && c.Prune
 	}
 	return c.Token == 0 || c.RetentionMs > uint64(tenYears.Milliseconds())
 }
@@ -71,11 +70,10 @@ func (s *Service) startRun(c *history.Command) history.Result {
 	}
 	if r == nil {
 		r = runKey(c.Path, c.ID)
-		r.principal = c.Principal
-		if rejection := s.makeSpaceFor(r, c.ID); rejection.Reason != 0 {
+		r.principal, r.run.ID = c.Principal, c.ID
+		if rejection := s.addRun(r); rejection.Reason != 0 {
 			return rejection
 		}
-		s.addRecord(r)
 	}
 	r.checkAt = 0
 	r.attempt = attempt{nonce: c.NonceHash, started: s.now, run: history.Run{
@@ -105,12 +103,24 @@ func (s *Service) alreadyRun(r *record) history.Result {
 	return rejection
 }
 
-// makeSpaceFor evicts old scheduled runs to fit a new one, or returns a rejection.
-func (s *Service) makeSpaceFor(next *record, id string) history.Result {
+// runHistory returns a job's floor record, if any, followed by its scheduled runs from oldest to newest.
+// The first record holds the floor.
+func (s *Service) runHistory(path string) []*record {
+	floors := those(s.records, func(r *record) bool { return r.path == path && r.kind == history.RecordFloor })
+	return append(floors, s.scheduledRuns(path)...)
+}
+
+func (s *Service) scheduledRuns(path string) []*record {
+	return those(s.records, func(r *record) bool { return r.path == path && scheduled(r.run.ID) })
+}
+
+// addRun adds a run record, evicting old scheduled runs if necessary, or returns a rejection.
+func (s *Service) addRun(next *record) history.Result {
+	id, old := next.run.ID, s.runHistory(next.path)
 	if !scheduled(id) {
-		return s.overBudget(next)
+		old = nil
 	}
-	b, floor := s.budgetOf(history.RecordRun), s.record(history.RecordFloor, next.path, "")
+	b := s.budgetOf(history.RecordRun)
 	window := max(3, b.limit/100)
 	if len(b.used) > b.limit/2 {
 		window = max(2, b.limit/1000)
@@ -118,19 +128,46 @@ func (s *Service) makeSpaceFor(next *record, id string) history.Result {
 	if s.nearRunLimit(next) {
 		window = max(2, b.limit/10_000)
 	}
-	kept := those(b.used, func(r *record) bool { return r.path == next.path && scheduled(r.run.ID) })
-	evicted := kept[:min(max(len(kept)+1-window, 0), maxEvictions)]
-	if floor != nil && !later(id, floor.floor) || slices.ContainsFunc(evicted, func(r *record) bool { return later(r.run.ID, id) }) {
+	isFull := func() bool { return len(s.scheduledRuns(next.path)) >= window }
+	earlier := those(old, func(r *record) bool { return later(id, r.run.ID) })
+	if len(old) > 0 && (!later(id, old[0].floor) || len(earlier) == 0 && isFull()) {
 		return s.reject(history.ReasonRunTooOld)
 	}
-	grows := len(evicted) == 0 || len(evicted) == 1 && floor == nil
-	if r := s.overBudget(next); grows && r.Reason != 0 {
+	if r := s.overBudget(next); len(earlier) == 0 && r.Reason != 0 {
 		return r
 	}
-	for _, r := range evicted {
-		s.forgetRun(r)
+	var floor, payer string
+	if len(old) > 0 {
+		floor, old[0].floor = old[0].floor, ""
 	}
+	for _, r := range earlier[:min(len(earlier), maxEvictions)] {
+		if r.kind == history.RecordFloor || isFull() || s.overBudget(next).Reason != 0 {
+			s.records = remove(s.records, r)
+			floor, payer = latest(floor, latest(r.floor, r.run.ID)), r.principal
+		}
+	}
+	if s.overBudget(next).Reason != 0 {
+		next.principal = payer
+	}
+	s.addRecord(next)
+	s.raiseFloor(next, floor)
 	return history.Result{}
+}
+
+func latest(a, b string) string {
+	if later(a, b) {
+		return a
+	}
+	return b
+}
+
+// raiseFloor raises the floor of r's job. If that takes a new record, r's principal is charged for it.
+func (s *Service) raiseFloor(r *record, floor string) {
+	if all := s.runHistory(r.path); len(all) > 0 {
+		all[0].floor = latest(floor, all[0].floor)
+	} else if floor != "" {
+		s.addRecord(&record{kind: history.RecordFloor, path: r.path, principal: r.principal, floor: floor})
+	}
 }
 
 // nearRunLimit reports whether a new run would exceed three quarters of a limit or quota.
@@ -147,12 +184,8 @@ func (s *Service) nearRunLimit(next *record) bool {
 // forgetRun deletes a run record. For scheduled runs, it raises the job's floor so that they cannot run again.
 func (s *Service) forgetRun(r *record) {
 	s.records = remove(s.records, r)
-	switch floor := s.record(history.RecordFloor, r.path, ""); {
-	case !scheduled(r.run.ID):
-	case floor == nil:
-		s.addRecord(&record{kind: history.RecordFloor, path: r.path, principal: r.principal, floor: r.run.ID})
-	case later(r.run.ID, floor.floor):
-		floor.floor = r.run.ID
+	if scheduled(r.run.ID) {
+		s.raiseFloor(r, latest(r.floor, r.run.ID))
 	}
 }
 
@@ -196,16 +229,27 @@ func (s *Service) deleteRun(c *history.Command) history.Result {
 	if rejection := s.admit(c, history.Force, use{path: c.Path, writes: true}); rejection.Reason != 0 {
 		return rejection
 	}
-	switch r, floor := s.run(c.Path, c.ID), s.record(history.RecordFloor, c.Path, ""); {
-	case c.ClearFloor && floor != nil && !later(floor.floor, c.ID):
-		s.records = remove(s.records, floor)
-	case c.ClearFloor, r == nil:
+	switch r := s.run(c.Path, c.ID); {
+	case c.ClearFloor:
+		if all := s.runHistory(c.Path); len(all) > 0 && !later(all[0].floor, c.ID) {
+			all[0].floor = ""
+			if all[0].kind == history.RecordFloor {
+				s.records = remove(s.records, all[0])
+			}
+		}
+	case c.Prune:
+		ended := those(s.scheduledRuns(c.Path), func(r *record) bool { return r.run.State != history.RunRunning && !later(r.run.ID, c.ID) })
+		for _, r := range ended[:min(len(ended), maxPruned)] {
+			s.forgetRun(r)
+		}
+	case r == nil:
 	case r.run.Token != c.Token:
 		return s.reject(history.ReasonRunUnknown)
 	case r.run.State == history.RunRunning:
 		return s.reject(history.ReasonRunActive)
 	default:
 		s.records = remove(s.records, r)
+		s.raiseFloor(r, r.floor)
 	}
 	return s.done()
 }

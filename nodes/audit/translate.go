@@ -156,6 +156,8 @@ func runAuditRecord(change *engine.RunChange, commands []engine.Command) *Record
 		reason := fmt.Sprintf("run %s, %v", change.ID, change.State)
 		if c.ClearFloor {
 			reason = "floor " + change.ID
+		} else if c.Prune {
+			reason = "scheduled runs up to " + change.ID
 		}
 		return &Record{Action: RunDeleted, Path: change.Path, Token: uint64(change.Token), Principal: c.Principal, Reason: reason}
 	case change.State == engine.RunRunning && change.Attempts > 1:

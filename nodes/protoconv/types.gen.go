@@ -364,6 +364,7 @@ func fromDeleteRun(in *lockstepv1.DeleteRun) (out *engine.DeleteRun) {
 	out.ID = in.GetId()
 	out.Token = engine.Token(in.GetToken())
 	out.ClearFloor = in.GetClearFloor()
+	out.Prune = in.GetPrune()
 	return out
 }
 

@@ -19,6 +19,9 @@ const (
 	// time zone name or start time.
 	maxScheduleBytes = 512
 	maxTimeBytes     = 64
+	// maxUsualDelay is how long after its scheduled time a correctly configured job may start. Time zones
+	// differ by at least 15 minutes.
+	maxUsualDelay = 5 * time.Minute
 )
 
 // runSelector is a request that identifies a run by ID or by schedule.
@@ -76,11 +79,26 @@ func getRun(q *request) {
 		q.fail(invalid("%s", violation))
 		return
 	}
-	out := &lockstepv1.GetRunResponse{Id: run.ID, Run: protoconv.Run(q.view.Run(q.path, run.ID)), Info: q.view.info}
+	out := &lockstepv1.GetRunResponse{
+		Id: run.ID, Run: protoconv.Run(q.view.Run(q.path, run.ID)), Floor: q.view.RunFloor(q.path), Info: q.view.info,
+	}
 	if !run.Next.IsZero() {
 		out.NextTime = run.Next.UTC().Format(time.RFC3339)
+		out.SkipWarning = skipWarning(q.frame.GetGetRun(), run)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunInfo{RunInfo: out}})
+}
+
+// skipWarning returns a message if a job started so late that it may not be a duplicate of run, or else "".
+func skipWarning(m runSelector, run schedule.Run) string {
+	start, _ := time.Parse(time.RFC3339, m.GetStartTime()) // validated by resolveRun
+	delay := start.Sub(run.Time)
+	if delay <= maxUsualDelay {
+		return ""
+	}
+	return fmt.Sprintf("skipping run %s, which has already succeeded, although this job started %v after that time: "+
+		"check that the schedule %q and the time zone %s match your scheduler",
+		run.ID, delay.Round(time.Second), m.GetSchedule(), m.GetTimeZone())
 }
 
 func checkListRuns(f *lockstepv1.ClientFrame) string {

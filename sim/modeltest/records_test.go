@@ -56,7 +56,7 @@ func (w *world) followUp(earlier engine.Command) engine.Command {
 			Principal: pick(w, c.Principal, c.Principal, "p0"), Path: c.Path, ID: c.ID, NonceHash: c.NonceHash,
 			Outcome: pick(w, engine.RunSucceeded, engine.RunSucceeded, engine.RunFailed, engine.RunState(w.rng.IntN(5))),
 		}
-		remove := &engine.DeleteRun{Principal: c.Principal, Path: c.Path, ID: c.ID, Token: c.Token, ClearFloor: w.chance(4)}
+		remove := &engine.DeleteRun{Principal: c.Principal, Path: c.Path, ID: c.ID, Token: c.Token, ClearFloor: w.chance(4), Prune: w.chance(3)}
 		return pick(w, earlier, engine.Command(finish), engine.Command(finish), engine.Command(finish), engine.Command(remove))
 	}
 	return earlier
@@ -113,7 +113,9 @@ func (w *world) copyRecords(c *engine.CopyValues) {
 	for _, v := range c.Values {
 		bucket := &engine.Bucket{Rate: 1, Period: time.Minute, Used: 1, Fraction: 7}
 		run := &engine.Run{Path: v.Path, ID: "v1", State: engine.RunState(1 + w.rng.IntN(4)), Attempts: 1, Token: 1}
+		scheduled := &engine.Run{Path: v.Path, ID: "1970-01-01T00:00:02Z", State: engine.RunFailed, Attempts: 1, Token: 1}
 		r := pick(w,
+			engine.CopiedValue{Kind: engine.RecordRun, ID: "t1970-01-01T00:00:02", Run: scheduled, Floor: "1970-01-01T00:00:01Z"},
 			engine.CopiedValue{Kind: engine.RecordLimiter, ID: "60000/k", Bucket: bucket},
 			engine.CopiedValue{Kind: engine.RecordRun, ID: "nv1", Run: run, NonceHash: "1", ExpiresIn: pick(w, 0, 5*time.Second)},
 			engine.CopiedValue{Kind: engine.RecordFloor, Floor: "1970-01-01T00:00:03Z"})

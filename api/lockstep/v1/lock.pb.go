@@ -3528,7 +3528,8 @@ type CopiedValue struct {
 	Run         *Run   `protobuf:"bytes,8,opt,name=run,proto3" json:"run,omitempty"`
 	NonceHash   string `protobuf:"bytes,9,opt,name=nonce_hash,json=nonceHash,proto3" json:"nonce_hash,omitempty"`
 	ExpiresInNs int64  `protobuf:"varint,10,opt,name=expires_in_ns,json=expiresInNs,proto3" json:"expires_in_ns,omitempty"`
-	// The ID of the job's newest scheduled run that was evicted or has expired. Set for RECORD_KIND_FLOOR.
+	// The ID of the job's newest scheduled run that was evicted or has expired. It is stored in the job's
+	// oldest scheduled run, or in a RECORD_KIND_FLOOR record if there is none.
 	Floor         string `protobuf:"bytes,11,opt,name=floor,proto3" json:"floor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -121,8 +121,14 @@ type GetRunResponse struct {
 	// The next scheduled time after `id`, in RFC 3339 format. Set only if a schedule was given.
 	NextTime string `protobuf:"bytes,2,opt,name=next_time,json=nextTime,proto3" json:"next_time,omitempty"`
 	// Unset if the ID has no record.
-	Run           *Run      `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`
-	Info          *ReadInfo `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
+	Run  *Run      `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`
+	Info *ReadInfo `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
+	// The job's floor: the latest scheduled time that was evicted from its history, in RFC 3339 format.
+	// Times up to the floor are rejected with "run_too_old" unless they have a record. Empty if there is none.
+	Floor string `protobuf:"bytes,5,opt,name=floor,proto3" json:"floor,omitempty"`
+	// Set if `start_time` is more than 5 minutes after the scheduled time, which suggests a wrong schedule
+	// or time zone. Log it if you skip the job because this run has already succeeded.
+	SkipWarning   string `protobuf:"bytes,6,opt,name=skip_warning,json=skipWarning,proto3" json:"skip_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -183,6 +189,20 @@ func (x *GetRunResponse) GetInfo() *ReadInfo {
 		return x.Info
 	}
 	return nil
+}
+
+func (x *GetRunResponse) GetFloor() string {
+	if x != nil {
+		return x.Floor
+	}
+	return ""
+}
+
+func (x *GetRunResponse) GetSkipWarning() string {
+	if x != nil {
+		return x.SkipWarning
+	}
+	return ""
 }
 
 type StartRun struct {
@@ -660,8 +680,11 @@ type DeleteRun struct {
 	// default is the current record's token.
 	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	// Delete the job's floor instead of a run, provided that the floor is not later than the timestamp in `id`.
-	// Scheduled times that were evicted from the history can then run again. Use this to retire a job.
-	ClearFloor    bool `protobuf:"varint,4,opt,name=clear_floor,json=clearFloor,proto3" json:"clear_floor,omitempty"`
+	// Scheduled times that were evicted from the history can then run again.
+	ClearFloor bool `protobuf:"varint,4,opt,name=clear_floor,json=clearFloor,proto3" json:"clear_floor,omitempty"`
+	// Delete up to 100 of the job's oldest scheduled runs at or before the timestamp in `id`, and raise the
+	// floor so that they cannot run again. A run in progress is kept. Cannot be used with `clear_floor`.
+	Prune         bool `protobuf:"varint,5,opt,name=prune,proto3" json:"prune,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -724,6 +747,13 @@ func (x *DeleteRun) GetClearFloor() bool {
 	return false
 }
 
+func (x *DeleteRun) GetPrune() bool {
+	if x != nil {
+		return x.Prune
+	}
+	return false
+}
+
 type DeleteRunResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -772,12 +802,14 @@ const file_lockstep_v1_run_proto_rawDesc = "" +
 	"\ttime_zone\x18\x04 \x01(\tR\btimeZone\x12\x1d\n" +
 	"\n" +
 	"start_time\x18\x05 \x01(\tR\tstartTime\x12:\n" +
-	"\vconsistency\x18\x06 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\x8c\x01\n" +
+	"\vconsistency\x18\x06 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\xc5\x01\n" +
 	"\x0eGetRunResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\tnext_time\x18\x02 \x01(\tR\bnextTime\x12\"\n" +
 	"\x03run\x18\x03 \x01(\v2\x10.lockstep.v1.RunR\x03run\x12)\n" +
-	"\x04info\x18\x04 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"\x95\x02\n" +
+	"\x04info\x18\x04 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x14\n" +
+	"\x05floor\x18\x05 \x01(\tR\x05floor\x12!\n" +
+	"\fskip_warning\x18\x06 \x01(\tR\vskipWarning\"\x95\x02\n" +
 	"\bStartRun\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
@@ -815,13 +847,14 @@ const file_lockstep_v1_run_proto_rawDesc = "" +
 	"\x10ListRunsResponse\x12$\n" +
 	"\x04runs\x18\x01 \x03(\v2\x10.lockstep.v1.RunR\x04runs\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"f\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"|\n" +
 	"\tDeleteRun\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1f\n" +
 	"\vclear_floor\x18\x04 \x01(\bR\n" +
-	"clearFloor\"\x13\n" +
+	"clearFloor\x12\x14\n" +
+	"\x05prune\x18\x05 \x01(\bR\x05prune\"\x13\n" +
 	"\x11DeleteRunResponse2\xd6\x02\n" +
 	"\n" +
 	"RunService\x12:\n" +
