@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -132,3 +133,18 @@ func (r permitRequest) canceled(ctx context.Context, doubt error) error {
 func (r permitRequest) withdraw(c *Cluster) {
 	c.links[0].submit(&r.query(&lockstepv1.TakePermits{Withdraw: true}).call)
 }
+
+// WaitIn returns the wait limit that opts set, if any.
+func (internalAPI) WaitIn(opts []LockOption) (wait time.Duration, isSet bool) {
+	wait = lockOptionsOf(opts).wait
+	return wait, wait != noLimit
+}
+
+// Warn logs a likely application bug. For a client from Open, it falls back to the default logger.
+func (b internalAPI) Warn(message string, args ...any) {
+	cmp.Or(b.cluster.deps.droppedLog, b.cluster.log).Warn(message, args...)
+}
+
+// OnWrite calls fn with the data of each Grant.SetValue call that may have taken effect. It must be
+// called before g is shared with other goroutines.
+func (internalAPI) OnWrite(g *Grant, fn func(data []byte)) { g.onWrite = fn }

@@ -157,6 +157,7 @@ type acquisition struct {
 	lock    *Lock
 	held    *held
 	call    *lockCall
+	onWrite func(data []byte) // see internalAPI.OnWrite
 	// scoped is set if Do releases the grant.
 	scoped bool
 

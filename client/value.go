@@ -143,6 +143,9 @@ func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) 
 		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: why}
 	}
 	version, err := s.SetValue(ctx, g.Path(), data, append(slices.Clip(opts), ForToken(token))...)
+	if g.onWrite != nil && (err == nil || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrSessionExpired)) {
+		g.onWrite(data)
+	}
 	if errors.Is(err, ReasonMoved) { // a held lock never moves
 		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}
 	}

@@ -63,20 +63,11 @@ func Do(ctx context.Context, c *client.Client, path, id string, job Job, opts ..
 	if err != nil {
 		return false, err
 	}
-	return do(ctx, c, path, status, job, opts)
+	return do(ctx, c, path, status, job, opts, func() error { return nil })
 }
 
-// DoScheduled is like [Do], but uses the most recent scheduled time as the run ID. It does not wait
-// for the next scheduled time, so call it from your scheduler.
-func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule, job Job, opts ...Option) (ran bool, err error) {
-	status, err := Resolve(ctx, c, path, s)
-	if err != nil {
-		return false, err
-	}
-	return do(ctx, c, path, status, job, opts)
-}
-
-func do(ctx context.Context, c *client.Client, path string, status Status, job Job, opts []Option) (ran bool, err error) {
+// do runs the job unless status shows a success. Once it holds the lock, it calls onGrant, which can prevent the run.
+func do(ctx context.Context, c *client.Client, path string, status Status, job Job, opts []Option, onGrant func() error) (bool, error) {
 	if job == nil {
 		return false, &client.Error{Op: opStart, Path: path, Err: client.ErrInvalid, Detail: "the job is nil"}
 	}
@@ -84,8 +75,11 @@ func do(ctx context.Context, c *client.Client, path string, status Status, job J
 	if status.Succeeded() && !o.rerun {
 		return false, nil
 	}
-	succeeded := false
-	err = c.Do(ctx, path, func(ctx context.Context, g *client.Grant) error {
+	ran, succeeded := false, false
+	err := c.Do(ctx, path, func(ctx context.Context, g *client.Grant) error {
+		if err := onGrant(); err != nil {
+			return err
+		}
 		attempt, err := Begin(ctx, c, g, status.ID, opts...)
 		if attempt != nil {
 			ran = true

@@ -233,13 +233,92 @@ func TestScheduledRunKeepsItsIDWhileItWaits(t *testing.T) {
 		ran, err := once.DoScheduled(t.Context(), f.c, report, schedule, func(ctx context.Context, _ *client.Grant) error {
 			assert.Equal(t, minute.Format(time.RFC3339), once.RunID(ctx))
 			return nil
-		})
+		}, once.WithLock(client.WithWait(time.Hour)))
 		require.NoError(t, err)
 		assert.True(t, ran)
 
 		_, err = f.c.Acquire(t.Context(), report)
 		require.NoError(t, err)
 		assert.False(t, f.runs(minute.String(), once.WithLock(client.WithWait(0))), "a skip needs no lock")
+	})
+}
+
+func TestScheduledRunWaitsUntilTheNextScheduledTime(t *testing.T) {
+	const forever = 48 * time.Hour
+	for name, test := range map[string]struct {
+		cron string
+		// The lock is held for busy. The outage begins with the call, or after a second if the lock is held.
+		busy, outage time.Duration
+		opts         []client.LockOption
+		took         time.Duration
+		want         error
+	}{
+		"outage":                   {cron: "@daily", outage: 20 * time.Minute, took: 20 * time.Minute},
+		"outage in the queue":      {cron: "@daily", busy: time.Minute, outage: 70 * time.Minute, took: 70 * time.Minute},
+		"endless outage":           {cron: "@daily", outage: forever, took: time.Hour, want: client.ErrUnavailable},
+		"outage past the next run": {cron: "*/5 * * * *", outage: 6 * time.Minute, took: 6 * time.Minute, want: client.ErrTimeout},
+		"overrun":                  {cron: "*/5 * * * *", busy: forever, took: 5 * time.Minute, want: client.ErrTimeout},
+		"explicit wait": {
+			cron: "@daily", outage: forever, opts: []client.LockOption{client.WithWait(time.Minute)}, took: time.Minute, want: client.ErrUnavailable,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, f fixture) {
+				own, host := f.Connect(t)
+				partition := func() {
+					for _, node := range f.Names() {
+						f.Net().Partition(host, node)
+					}
+				}
+				if test.busy > 0 {
+					overrun, err := f.c.Acquire(t.Context(), report)
+					require.NoError(t, err)
+					defer time.AfterFunc(test.busy, func() { assert.NoError(t, overrun.Release(t.Context())) }).Stop()
+				}
+				if test.outage > 0 && test.busy > 0 {
+					time.AfterFunc(time.Second, partition)
+				} else if test.outage > 0 {
+					partition()
+				}
+				defer time.AfterFunc(test.outage, f.Net().HealAll).Stop()
+				began, schedule := time.Now(), once.Schedule{Cron: test.cron, TimeZone: "UTC"}
+				ran, err := once.DoScheduled(t.Context(), own, report, schedule, nothing, once.WithLock(test.opts...))
+				require.ErrorIs(t, err, test.want)
+				assert.Equal(t, test.want == nil, ran)
+				assert.InDelta(t, test.took.Seconds(), time.Since(began).Seconds(), 30)
+			})
+		})
+	}
+}
+
+func TestPrune(t *testing.T) {
+	inCluster(t, func(t *testing.T, f fixture) {
+		const scheduled = 250
+		id := func(n int) string { return time.Unix(int64(n)*60, 0).UTC().Format(time.RFC3339) }
+		for i := range scheduled {
+			f.runs(id(i + 1))
+		}
+		f.runs("v1")
+		_, err := once.Do(t.Context(), f.c, report+"/below", id(1), nothing)
+		require.NoError(t, err)
+		prune := func(o once.PruneOptions, want once.Pruned) {
+			got, err := once.Prune(t.Context(), f.c, report, o)
+			require.NoError(t, err)
+			assert.Equal(t, want, got)
+		}
+		_, err = once.Do(t.Context(), f.c, report, id(100), func(context.Context, *client.Grant) error {
+			prune(once.PruneOptions{}, once.Pruned{Deleted: scheduled - 1, Running: 1, Named: 1, Floor: id(scheduled)})
+			return nil
+		}, once.WithRerun())
+		require.NoError(t, err)
+		assert.False(t, f.runs("v1"))
+		prune(once.PruneOptions{Named: true}, once.Pruned{Deleted: 2, Floor: id(scheduled)})
+		f.rejects(once.ErrTooOld, id(scheduled))
+		prune(once.PruneOptions{Floor: true}, once.Pruned{})
+		runs, _, err := once.List(t.Context(), f.c, "/")
+		require.NoError(t, err)
+		assert.Len(t, runs, 1)
+		assert.True(t, f.runs(id(scheduled)))
 	})
 }
 

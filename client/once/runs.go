@@ -91,6 +91,12 @@ type Status struct {
 	ID string
 	// Next is the next scheduled time. It is only set by Resolve.
 	Next time.Time
+	// SkipWarning is set by Resolve if the start is more than 5 minutes after the scheduled time. Log it
+	// if you skip the job as a duplicate.
+	SkipWarning string
+	// Floor is the job's latest scheduled time that was evicted or pruned, or "" if there is none. Times
+	// up to the floor are rejected with [ErrTooOld] unless they have a record.
+	Floor string
 	// Run is nil if the ID has no record.
 	Run *Run
 }
@@ -131,7 +137,7 @@ func get(ctx context.Context, c *client.Client, m *lockstepv1.GetRun) (Status, e
 		return Status{}, err
 	}
 	info := response.GetRunInfo()
-	status := Status{ID: info.GetId(), Next: timeOf(info.GetNextTime())}
+	status := Status{ID: info.GetId(), Next: timeOf(info.GetNextTime()), SkipWarning: info.GetSkipWarning(), Floor: info.GetFloor()}
 	if info.GetRun() != nil {
 		status.Run = new(runOf(info.GetRun()))
 	}
@@ -160,8 +166,12 @@ func Delete(ctx context.Context, c *client.Client, path, id string) (deleted boo
 	if err != nil || status.Run == nil {
 		return false, err
 	}
-	m := &lockstepv1.DeleteRun{Path: path, Id: status.ID, Token: uint64(status.Run.Token)}
-	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_DeleteRun{DeleteRun: m}}
-	_, err = backend.Of(c).SendToOwner(ctx, "delete a run of", path, frame)
+	err = sendDelete(ctx, c, &lockstepv1.DeleteRun{Path: path, Id: status.ID, Token: uint64(status.Run.Token)})
 	return err == nil, err
+}
+
+func sendDelete(ctx context.Context, c *client.Client, m *lockstepv1.DeleteRun) error {
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_DeleteRun{DeleteRun: m}}
+	_, err := backend.Of(c).SendToOwner(ctx, "delete a run of", m.GetPath(), frame)
+	return err
 }

@@ -127,6 +127,45 @@ func TestScheduledJob(t *testing.T) {
 	})
 }
 
+func TestScheduledJobWaitsUntilTheNextScheduledTime(t *testing.T) {
+	testenv.Slow(t, "waits for the next minute")
+	run(t, func(s *scenario) {
+		n := s.newNetwork()
+		c, connected := s.open("timeout=2", n.env...), s.open("")
+		connected.Hold("lock /busy")
+		const margin = 20 * time.Second
+		if next := time.Now().Add(margin).Truncate(time.Minute); next.After(time.Now()) {
+			time.Sleep(time.Until(next))
+		}
+		start := time.Now().UTC().Truncate(time.Minute)
+		const minutely = "cron=*_*_*_*_* time_zone=UTC"
+		n.partition()
+		nightly, stale := c.Start("once /nightly cron=@yearly time_zone=UTC"), c.Start("once /stale %s", minutely)
+		overrun := connected.Start("once /busy %s", minutely)
+		time.Sleep(time.Until(start.Add(time.Minute)) - time.Second)
+		overrun.Pending()
+		overrun.Expect("error NotAcquired")
+		n.heal()
+		n.reset()
+		nightly.Held().Release()
+		stale.Expect("error NotAcquired")
+		require.Empty(s, c.Do("runs /stale"))
+	})
+}
+
+func TestLateSkipIsLogged(t *testing.T) {
+	run(t, func(s *scenario) {
+		c := s.open("")
+		scheduled := time.Now().UTC().Truncate(time.Hour).Add(-time.Hour)
+		c.Hold("once /job run=%s", scheduled.Format(time.RFC3339)).Release()
+		for _, delay := range []time.Duration{time.Minute, 30 * time.Minute} {
+			require.Equal(s, "0", c.Do("once /job cron=@hourly time_zone=UTC start=%s", scheduled.Add(delay).Format("2006-01-02T15:04:05-07:00")))
+		}
+		harness.Eventually(s.T, "a warning", func() bool { return strings.Contains(c.Log(), "started 30m0s after") })
+		require.NotContains(s, c.Log(), "started 1m0s after")
+	})
+}
+
 // hourly is a rate limit that refills too slowly to affect a test.
 const hourly = "rate=1 period=3600"
 

@@ -161,9 +161,10 @@ class Client:
             retry: Run again if the last attempt failed or never finished, instead of raising RunRejected.
             rerun: Run again even after a success. Every call with this option runs the job.
             retention: Delete the record this long after the run ends. A named ID can then run again.
-            wait, hold: As for `lock`.
+            wait, hold: As for `lock`. With a Schedule, `wait` also applies to outages. It defaults to the next scheduled
+                time, or one hour if the cluster is unavailable from the start. A run delayed past that time raises NotAcquired.
         """
-        return Attempt(self.lock(path, wait=wait, hold=hold), run_id, retry=retry, rerun=rerun, retention=retention).run(job)
+        return Attempt(self.lock(path, hold=hold), run_id, wait, retry=retry, rerun=rerun, retention=retention).run(job)
 
     async def once_async(
         self, path: str, run_id: RunID, job: Callable[[Grant], Awaitable[object]], *,
@@ -171,7 +172,7 @@ class Client:
         wait: Seconds | None = None, hold: Seconds | None = None,
     ) -> bool:
         """The asyncio version of `once`. The job is canceled if the lock is lost."""
-        return await Attempt(self.lock(path, wait=wait, hold=hold), run_id, retry=retry, rerun=rerun, retention=retention).run_async(job)
+        return await Attempt(self.lock(path, hold=hold), run_id, wait, retry=retry, rerun=rerun, retention=retention).run_async(job)
 
     async def get_run_async(self, path: str, run_id: RunID) -> Run | None:
         """Returns the record for a run ID, if it exists."""

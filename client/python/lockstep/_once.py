@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import math
 import os
+import time
 import traceback
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -12,16 +13,19 @@ from contextvars import ContextVar
 
 from ._claim import Claim
 from ._clock import now
-from ._errors import Error, LockLost, RunRejected
+from ._errors import Error, LockLost, NotAcquired, RunRejected
 from ._grant import Grant
-from ._host import blocking
+from ._host import blocking, logger
 from ._http import Json
 from ._lock import Lock
 from ._request import Request, WaitingRequest
-from ._runs import RunID, query, run_of
-from ._terms import DECADE, Seconds, check_flags, seconds
+from ._runs import RunID, Schedule, query, run_of, time_of
+from ._terms import DAY, DECADE, Seconds, check_flags, check_wait, seconds
 
 _SUCCEEDED, _FAILED = "RUN_STATE_SUCCEEDED", "RUN_STATE_FAILED"
+
+_RESOLVE_WAIT = 3600.0  # how long to wait for a cluster that has not reported the next scheduled time yet
+_LATE_START_LIMIT = 10.0  # how soon a run must start if the call was made after the next scheduled time
 
 _run_id: ContextVar[str] = ContextVar("lockstep.run_id")
 
@@ -55,12 +59,16 @@ class _Finish(_HolderRequest):
 class Attempt:
     """One call of `once` or `once_async`."""
 
-    def __init__(self, lock: Lock, run_id: RunID, *, retry: bool, rerun: bool, retention: Seconds | None) -> None:
+    def __init__(self, lock: Lock, run_id: RunID, wait: Seconds | None, *, retry: bool, rerun: bool, retention: Seconds | None) -> None:
         check_flags(retry=retry, rerun=rerun)
         retention_ms = 0 if retention is None else round(seconds("retention", retention, 0.001, DECADE) * 1000)
         self._options = {"retry": retry, "rerun": rerun, "retentionMs": retention_ms}
         self._lock, self._nonce = lock, os.urandom(16).hex()
         self._query = query(lock._terms.paths[0], run_id)
+        self._is_scheduled = isinstance(run_id, Schedule)
+        self._waits_until_next = self._is_scheduled and wait is None
+        self._wait = _RESOLVE_WAIT if self._waits_until_next else check_wait(wait)
+        self._start_by, self._skip_warning = math.inf, ""
         self._enclosing: list[Claim] = []
         self._finish: _Finish | None = None
         self._succeeded = False
@@ -103,12 +111,31 @@ class Attempt:
         core = self._lock._get_core()
         if outer := self._lock._outer(core):
             self._enclosing = outer.stack()
-        status = await WaitingRequest(core, "RunService/GetRun", self._query, self._lock._terms.wait).send(self._enclosing)
+        began = time.time()
+        request = WaitingRequest(core, "RunService/GetRun", self._query, self._wait)
+        request.terms = request.terms._replace(campaign=self._is_scheduled)  # a campaign keeps waiting during outages
+        status = await request.send(self._enclosing)
         self._query = {"path": self._query["path"], "id": status["id"]}
-        return bool(self._options["rerun"]) or status.get("run", {}).get("state") != _SUCCEEDED
+        self._skip_warning = status.get("skipWarning", "")
+        if status.get("run", {}).get("state") == _SUCCEEDED and not self._options["rerun"]:
+            self._report_skip()
+            return False
+        deadline = began + self._wait
+        if self._waits_until_next:
+            deadline = min(time_of(status["nextTime"]).timestamp(), began + 30 * DAY)
+            self._start_by = deadline if deadline > began else began + _LATE_START_LIMIT
+        wait = max(deadline - time.time(), 0) if self._is_scheduled else self._wait
+        self._lock._terms = self._lock._terms._replace(wait=wait, campaign=self._is_scheduled)
+        return True
+
+    def _report_skip(self) -> None:
+        if self._skip_warning:
+            logger.warning("%s: %s", self._query["path"], self._skip_warning)
 
     async def _start(self, grant: Grant) -> bool:
         """Returns False if the run succeeded while this call was waiting for the lock."""
+        if time.time() > self._start_by:
+            raise NotAcquired(f"not running {self._query['id']!r} of {grant.path}: the next scheduled time has passed", "timed_out")
         core = grant._claim.core
         body = {**self._query, **self._options, "token": grant.token, "nonce": self._nonce, "host": core.hostname}
         try:
@@ -125,6 +152,7 @@ class Attempt:
                 raise
         run = run_of(status["run"])
         if run.state == "succeeded":
+            self._report_skip()
             return False
         reason, problem = ("failed", "has failed") if run.state == "failed" else ("unfinished", "was started and never finished")
         raise RunRejected(f"not running {run.id!r} of {run.path}: the run {problem} on {run.host}; pass retry=True to rerun", reason)

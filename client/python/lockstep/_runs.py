@@ -44,6 +44,11 @@ class Run(NamedTuple):
     """In seconds, or 0 while the run is in progress."""
 
 
+def time_of(text: str) -> datetime:
+    """Parses a UTC timestamp from the server, in whole seconds."""
+    return datetime.fromisoformat(text[:19] + "+00:00")  # Python 3.9 cannot parse all of RFC 3339
+
+
 def run_of(message: Json) -> Run:
     return Run(
         path=message["path"],
@@ -53,7 +58,7 @@ def run_of(message: Json) -> Run:
         token=int(message["token"]),
         principal=message.get("principal", ""),
         host=message.get("host", ""),
-        start=datetime.fromisoformat(message["startTime"][:19] + "+00:00"),  # Python 3.9 cannot parse all of RFC 3339
+        start=time_of(message["startTime"]),
         duration=int(message.get("durationMs", 0)) / 1000,
     )
 

@@ -183,7 +183,8 @@ class Call:
 
         run_id: str | lockstep.Schedule = self.args.get("run", "")
         if "cron" in self.args:
-            run_id = lockstep.Schedule(**self.options(cron=str, time_zone=str, start=datetime.fromisoformat))
+            cron = self.args["cron"].replace("_", " ")
+            run_id = lockstep.Schedule(cron, **self.options(time_zone=str, start=datetime.fromisoformat))
         options: dict[str, Any] = {"retry": "retry" in self.args, "rerun": "rerun" in self.args, **self.options(retention=float)}
         return int(await self.client.once_async(self.paths[0], run_id, job, **options))
 

@@ -7,7 +7,7 @@ import { find, findOthers } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
 import { deliver, frameOf, openBlocks, warnOfSelfWait } from "./grant.js";
 import { Hold } from "./hold.js";
-import { Attempt, queryOf, runOf } from "./once.js";
+import { Attempt, queryOf, runOf, RunWait } from "./once.js";
 import * as check from "./options.js";
 import { Frame } from "./owner.js";
 import type { Granted, Terms } from "./protocol.js";
@@ -97,6 +97,9 @@ export class Client implements AsyncDisposable {
   /**
    * Runs the job under the lock and returns true, or returns false if the run has already succeeded.
    * If the last attempt failed or never finished, it rejects with a RunRejectedError.
+   *
+   * With a schedule, `waitMs` also applies to outages. It defaults to the next scheduled time, or one hour if the
+   * cluster is unavailable from the start. A run that is delayed past that time rejects with a NotAcquiredError.
    */
   once(path: string, runId: RunId, job: Job): Promise<boolean>;
   once(path: string, runId: RunId, options: OnceOptions, job: Job): Promise<boolean>;
@@ -107,15 +110,20 @@ export class Client implements AsyncDisposable {
     const terms = check.termsOf(path, options, this.#options);
     if (this.#closed) await nextTurn();
     const channel = this.#running();
-    const { id, run } = await channel.request("resolveRun", [terms, query], { signals: [options.signal, options.within?.signal] });
-    if (run && runOf(run).state === "succeeded" && !options.rerun) return false;
+    const wait = new RunWait(terms, query, options);
+    const signals = [options.signal, options.within?.signal];
+    const { id, run, nextTime, skipWarning } = await channel.request("resolveRun", [wait.lookupTerms(), query], { signals });
     let ran = false;
     const work = async (grant: Grant) => {
+      wait.checkNotStale(id);
       ran = await new Attempt(channel, grant, id).run(job, options);
     };
-    await deliver(this.#acquire(terms, options), work, terms).catch((error) => {
-      if (!ran) throw error; // it is harmless to lose the lock after the job returns
-    });
+    if (!run || runOf(run).state !== "succeeded" || options.rerun) {
+      await deliver(this.#acquire(wait.lockTerms(nextTime), options), work, terms).catch((error) => {
+        if (!ran) throw error; // it is harmless to lose the lock after the job returns
+      });
+    }
+    if (!ran && skipWarning) channel.warn(`${path}: ${skipWarning}`);
     return ran;
   }
 

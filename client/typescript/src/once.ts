@@ -3,12 +3,16 @@
 import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 import type { Channel } from "./channel.js";
-import { LockLostError, type LockstepError, RunRejectedError, UnavailableError } from "./errors.js";
+import { LockLostError, type LockstepError, NotAcquiredError, RunRejectedError, UnavailableError } from "./errors.js";
 import { frameOf } from "./grant.js";
 import type { Hold } from "./hold.js";
 import * as check from "./options.js";
+import type { Terms } from "./protocol.js";
 import type { Grant, Job, OnceOptions, Run, RunId } from "./types.js";
 import type { Json } from "./worker/http.js";
+
+const RESOLVE_WAIT_MS = 3_600_000; // how long to wait for a cluster that has not reported the next scheduled time yet
+const LATE_START_LIMIT_MS = 10_000; // how soon a run must start if the call was made after the next scheduled time
 
 const SCHEDULE = { cron: check.text, timeZone: check.text, start: check.date };
 
@@ -25,6 +29,38 @@ export function queryOf(path: string, runId: RunId): Json {
 export function runOf({ path, id, state, attempts, token, principal = "", host = "", startTime, durationMs = 0 }: Json): Run {
   const times = { start: new Date(startTime), durationMs: Number(durationMs) };
   return { path, id, state: state.slice("RUN_STATE_".length).toLowerCase(), attempts, token: BigInt(token), principal, host, ...times };
+}
+
+/** Decides how long a `once` call waits. Like a campaign, a scheduled run keeps waiting during outages. */
+export class RunWait {
+  readonly #began = Date.now();
+  readonly #terms: Terms;
+  readonly #isScheduled: boolean;
+  readonly #waitMs?: number;
+  #startBy = Infinity;
+
+  constructor(terms: Terms, query: Json, options: OnceOptions) {
+    this.#terms = terms;
+    this.#isScheduled = !!query.schedule;
+    this.#waitMs = options.waitMs;
+  }
+
+  lookupTerms(): Terms {
+    return this.#isScheduled ? { ...this.#terms, waitMs: this.#waitMs ?? RESOLVE_WAIT_MS, campaign: true } : this.#terms;
+  }
+
+  /** Returns the terms for the lock request, given the next scheduled time that the server has reported. */
+  lockTerms(nextTime: string): Terms {
+    if (!this.#isScheduled) return this.#terms;
+    const waitMs = this.#waitMs ?? Math.min(Date.parse(nextTime) - this.#began, 30 * check.DAY_MS);
+    if (this.#waitMs === undefined) this.#startBy = this.#began + (waitMs > 0 ? waitMs : LATE_START_LIMIT_MS);
+    return { ...this.#terms, waitMs: Math.max(this.#began + waitMs - Date.now(), 0), campaign: true };
+  }
+
+  checkNotStale(id: string): void {
+    if (Date.now() <= this.#startBy) return;
+    throw new NotAcquiredError(`not running "${id}" of ${this.#terms.paths[0]}: the next scheduled time has passed`, "timed_out");
+  }
 }
 
 /** The part of a `once` call that holds the lock. */

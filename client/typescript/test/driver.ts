@@ -126,7 +126,8 @@ const operations: Record<string, (call: Call) => unknown> = {
   },
 
   async once({ client, paths, args, ms, work }) {
-    const runId = args.run ?? { cron: args.cron, timeZone: args.time_zone, start: args.start ? new Date(args.start) : undefined };
+    const start = args.start ? new Date(args.start) : undefined;
+    const runId = args.run ?? { cron: args.cron.replaceAll("_", " "), timeZone: args.time_zone, start };
     const options = { retry: "retry" in args, rerun: "rerun" in args, retentionMs: ms("retention") };
     const ran = await client.once(paths[0], runId, options, async (grant, id) => {
       await work(grant);

@@ -1,0 +1,114 @@
+package once
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/internal/backend"
+)
+
+const (
+	// resolveWait is how long to wait for a cluster that has not reported the next scheduled time yet.
+	resolveWait = time.Hour
+	// lateStartLimit is how soon a run must start if the call was made after the next scheduled time.
+	lateStartLimit = 10 * time.Second
+	// longestWait is the longest lock wait that the server accepts.
+	longestWait = 30 * 24 * time.Hour
+	// waitSlack is the extra time for the server to report a timeout.
+	waitSlack = 3 * time.Second
+)
+
+// DoScheduled is like [Do], but uses the most recent scheduled time as the run ID. It does not schedule
+// anything, so call it from your scheduler.
+//
+// It waits for the cluster and the lock until the next scheduled time, or for one hour if the cluster is
+// unavailable from the start. A run that is delayed past the next scheduled time fails with
+// client.ErrTimeout. If that time has already passed, the call does not wait for the lock. To set another
+// limit, pass client.WithWait to [WithLock]. The wait also ends when ctx is done.
+//
+// It logs a warning if it skips a run more than 5 minutes after its scheduled time, because the schedule
+// or time zone may be wrong.
+func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule, job Job, opts ...Option) (ran bool, err error) {
+	api := backend.Of(c)
+	began := api.Now()
+	if s.Start.IsZero() {
+		s.Start = began
+	}
+	wait, hasWait := api.WaitIn(optionsOf(opts).lock)
+	if !hasWait {
+		wait = resolveWait
+	}
+	deadline := began.Add(wait)
+	var status Status
+	err = retryUntil(ctx, c, deadline, func(ctx context.Context, _ func() bool) (err error) {
+		status, err = Resolve(ctx, c, path, s)
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	if !hasWait {
+		deadline = began.Add(min(status.Next.Sub(began), longestWait))
+	}
+	startBy := deadline
+	if !deadline.After(began) {
+		startBy = began.Add(lateStartLimit)
+	}
+	err = retryUntil(ctx, c, deadline, func(ctx context.Context, endWait func() bool) (err error) {
+		limited := append(slices.Clip(opts), WithLock(client.WithWait(max(deadline.Sub(api.Now()), 0))))
+		ran, err = do(ctx, c, path, status, job, limited, func() error {
+			// The server's wait limit excludes outages, so a grant can arrive much later.
+			if isInTime := endWait(); !isInTime || !hasWait && api.Now().After(startBy) {
+				detail := "not starting run " + status.ID + ": it was delayed past the next scheduled time or the wait limit"
+				return &client.Error{Op: opStart, Path: path, Err: client.ErrTimeout, Detail: detail}
+			}
+			return nil
+		})
+		return err
+	})
+	if err == nil && !ran && status.SkipWarning != "" {
+		api.Warn(status.SkipWarning, "path", path)
+	}
+	return ran, err
+}
+
+// retryUntil calls attempt until it fails for a reason other than an outage, or the deadline passes.
+// Shortly after the deadline, it cancels the attempt's context. An attempt can prevent both the
+// cancellation and further retries by calling endWait, which returns false if it is too late.
+func retryUntil(ctx context.Context, c *client.Client, deadline time.Time, attempt func(context.Context, func() bool) error) error {
+	api := backend.Of(c)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stopTimer := func() bool { return true }
+	if left := deadline.Sub(api.Now()); left > 0 {
+		stopTimer = api.Clock().AfterFunc(min(left, longestWait)+waitSlack, func() { cancel(context.DeadlineExceeded) }).Stop
+		defer stopTimer()
+	}
+	isWaiting := true
+	endWait := func() bool {
+		isWaiting = false
+		return stopTimer()
+	}
+	for tries := 0; ; tries++ {
+		err := attempt(ctx, endWait)
+		if !isWaiting || !isOutage(err) || !api.Now().Before(deadline) {
+			return err
+		}
+		if !c.Backoff(ctx, tries) {
+			if cause := context.Cause(ctx); !errors.Is(err, cause) {
+				return fmt.Errorf("%w: %w", err, cause)
+			}
+			return err
+		}
+	}
+}
+
+func isOutage(err error) bool {
+	// ErrLost refers to an enclosing lock here.
+	isLasting := errors.Is(err, client.ErrLost) || errors.Is(err, client.ReasonLimit) || errors.Is(err, client.ReasonVersion)
+	return client.Retryable(err) && !isLasting
+}
