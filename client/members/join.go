@@ -58,17 +58,25 @@ func WithLockOptions(opts ...client.LockOption) Option {
 // block. It is never called for a strict member.
 func OnStatus(fn func(error)) Option { return func(m *Membership) { m.onStatus = fn } }
 
+// WatchData makes a rejoin also keep data that other processes have written with the member's token, for
+// example with `lockstep set`, provided that the member has received the change. It uses one watch.
+func WatchData() Option { return func(m *Membership) { m.watchesData = true } }
+
 // Membership represents this process's membership in a group. It is safe for concurrent use.
 type Membership struct {
 	client      *client.Client
 	path        string
-	data        []byte
 	strict      bool
+	watchesData bool
 	joinBy      time.Time
 	lockOptions []client.LockOption
 	onStatus    func(error)
 
-	grant atomic.Pointer[client.Grant]
+	// data is the member's latest data, which a rejoin publishes.
+	data atomic.Pointer[[]byte]
+	// grant is the latest grant. It becomes published, the result of Grant, once its data is written, so
+	// that a rejoin cannot overwrite a newer write by the application.
+	grant, published atomic.Pointer[client.Grant]
 	// writing is held while a rejoin may replace the grant or publish the data.
 	writing               chan struct{}
 	withdrawal, departure task
@@ -91,9 +99,10 @@ func newMembership(c *client.Client, path string, data []byte, opts []Option) (*
 		return nil, &client.Error{Op: "join", Path: path, Err: client.ErrInvalid, Detail: "the member's data must not be empty"}
 	}
 	m := &Membership{
-		client: c, path: path, data: slices.Clone(data), lockOptions: []client.LockOption{client.WithWait(nameWait)},
+		client: c, path: path, lockOptions: []client.LockOption{client.WithWait(nameWait)},
 		onStatus: func(error) {}, writing: make(chan struct{}, 1),
 	}
+	m.noteData(data)
 	m.life, m.end = context.WithCancelCause(context.Background())
 	m.advertising, m.stopAdvertising = context.WithCancel(m.life)
 	m.gated, m.skipGate = context.WithCancel(m.life)
@@ -146,8 +155,8 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 		if err == nil {
 			return m, nil
 		}
-		_ = m.Grant().Release(ctx) // continues in the background if ctx is done
-		if !revokedByMove(m.Grant()) {
+		_ = m.grant.Load().Release(ctx) // continues in the background if ctx is done
+		if !revokedByMove(m.grant.Load()) {
 			return nil, err
 		}
 	}
@@ -156,7 +165,7 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 // acquireForJoin acquires the member's name. Retries after a move count against the same wait limit.
 func (m *Membership) acquireForJoin(ctx context.Context) error {
 	var opts []client.LockOption
-	if m.Grant() != nil && !m.joinBy.IsZero() {
+	if m.grant.Load() != nil && !m.joinBy.IsZero() {
 		opts = append(opts, client.WithWait(max(backend.Of(m.client).Clock().Until(m.joinBy), 0)))
 	}
 	err := m.acquire(ctx, opts...)
@@ -185,10 +194,13 @@ func (m *Membership) start(ctx context.Context) error {
 		return err
 	}
 	if m.strict {
-		m.valid = m.Grant().Context()
+		m.valid = m.grant.Load().Context()
 	} else {
 		m.valid = m.life
 		go m.maintain()
+		if m.watchesData {
+			go m.watchData()
+		}
 	}
 	return nil
 }
@@ -200,7 +212,9 @@ func (m *Membership) start(ctx context.Context) error {
 func (m *Membership) Context() context.Context { return m.valid }
 
 // Grant returns the member's current grant, which changes each time it rejoins. Use Leave to release it.
-func (m *Membership) Grant() *client.Grant { return m.grant.Load() }
+// To change the member's data, call [client.Grant.SetValue] with [client.UntilReleased], and retry with
+// the current grant if it fails. A rejoin publishes the latest data.
+func (m *Membership) Grant() *client.Grant { return m.published.Load() }
 
 // acquire acquires the lock that reserves the member's name.
 func (m *Membership) acquire(ctx context.Context, opts ...client.LockOption) error {
@@ -210,6 +224,7 @@ func (m *Membership) acquire(ctx context.Context, opts ...client.LockOption) err
 	}
 	if !m.strict {
 		backend.Of(m.client).SurviveJeopardy(grant)
+		backend.Of(m.client).OnWrite(grant, m.noteData)
 	}
 	m.grant.Store(grant)
 	return nil
@@ -217,7 +232,7 @@ func (m *Membership) acquire(ctx context.Context, opts ...client.LockOption) err
 
 // publish waits until the group is unfrozen, then publishes the member's data. A zero deadline means no limit.
 func (m *Membership) publish(ctx context.Context, deadline time.Time) error {
-	clock, grant := backend.Of(m.client).Clock(), m.Grant()
+	clock, grant := backend.Of(m.client).Clock(), m.grant.Load()
 	// Stop waiting if a range move revokes the member's lock, because the move blocks the gate until
 	// that lock is released.
 	ctx, cancel := context.WithCancel(ctx)
@@ -228,8 +243,13 @@ func (m *Membership) publish(ctx context.Context, deadline time.Time) error {
 		}
 	})()
 	write := func() error {
-		_, err := grant.SetValue(ctx, m.data, client.UntilReleased())
-		return err
+		if data := *m.data.Load(); len(data) > 0 { // the application may have cleared it
+			if _, err := grant.SetValue(ctx, data, client.UntilReleased()); err != nil {
+				return err
+			}
+		}
+		m.published.Store(grant)
+		return nil
 	}
 	for tries := 0; ; tries++ {
 		err := m.passGate(ctx, write, deadline)
@@ -289,14 +309,14 @@ func (m *Membership) gateInUse(ctx context.Context) bool {
 // underGate calls change while holding the gate, and fails immediately during a move. The gate and the
 // member's lock share a session, so a process that has lost the gate can no longer make the change.
 func (m *Membership) underGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
-	gate := m.Grant().Session().Lock(m.gate(), client.WithMode(client.ModeShared), backend.Of(m.client).FailIfMoving())
+	gate := m.grant.Load().Session().Lock(m.gate(), client.WithMode(client.ModeShared), backend.Of(m.client).FailIfMoving())
 	return gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
 }
 
 // gateMoved returns the error to report when the gate belongs to another cluster. A held lock never
 // moves, so either the member has lost its lock or the group spans clusters.
 func (m *Membership) gateMoved() error {
-	if !m.Grant().Held() {
+	if !m.grant.Load().Held() {
 		return m.groupMoved()
 	}
 	return &client.Error{

@@ -95,7 +95,7 @@ func (m *Membership) tryGateNested(name *client.Grant, change func() error) erro
 func (m *Membership) finalGrant() *client.Grant {
 	m.writing <- struct{}{}
 	defer func() { <-m.writing }()
-	return m.Grant()
+	return m.grant.Load()
 }
 
 // isGone reports whether a request failed because the member's grant had already ended.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,7 +22,7 @@ const (
 // maintain rejoins the group whenever the member's grant is lost, until the membership ends.
 func (m *Membership) maintain() {
 	for {
-		grant := m.Grant()
+		grant := m.grant.Load()
 		loss := m.awaitLoss(grant)
 		if m.life.Err() != nil {
 			return
@@ -125,7 +126,7 @@ func (m *Membership) reclaim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if value.Grant > m.Grant().Token() {
+	if value.Grant > m.grant.Load().Token() {
 		return fmt.Errorf("rejoining as %s: %w", m.path, ErrNameInUse)
 	}
 	return m.acquire(ctx, client.WithWait(reclaimWait))
@@ -133,17 +134,33 @@ func (m *Membership) reclaim(ctx context.Context) error {
 
 // republish retries until the data is published, the grant is lost, or ctx is done.
 func (m *Membership) republish(ctx context.Context) {
-	for tries := 0; backend.Of(m.client).LossOf(m.Grant()) == nil; tries++ {
+	for tries := 0; backend.Of(m.client).LossOf(m.grant.Load()) == nil; tries++ {
 		err := m.publish(ctx, time.Time{} /* no deadline */)
 		if ctx.Err() != nil {
 			return
 		}
 		m.onStatus(err)
 		if errors.Is(err, errGroupWanted) {
-			releaseInBackground(m.Grant())
+			releaseInBackground(m.grant.Load())
 		}
 		if err == nil || !m.client.Backoff(ctx, tries) {
 			return
+		}
+	}
+}
+
+func (m *Membership) noteData(data []byte) { m.data.Store(new(slices.Clone(data))) }
+
+// watchData records each value that is written with the member's token.
+func (m *Membership) watchData() {
+	// Errors have no event. That skips the listing after a restore, which may show older data.
+	for e := range m.client.Watch(m.advertising, m.path, client.WatchExact(), client.WatchListing()) {
+		value := e.Value
+		if len(e.Locks) > 0 {
+			value = e.Locks[0].Value
+		}
+		if value != nil && value.Grant == m.grant.Load().Token() {
+			m.noteData(value.Data)
 		}
 	}
 }

@@ -25,7 +25,7 @@ type fixture struct {
 	me         *members.Membership
 }
 
-func withMember(t *testing.T, name string, test func(*testing.T, *fixture)) {
+func withMember(t *testing.T, name string, test func(*testing.T, *fixture), opts ...members.Option) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -33,7 +33,7 @@ func withMember(t *testing.T, name string, test func(*testing.T, *fixture)) {
 			f.own, f.host = f.Connect(t)
 			f.other, _ = f.Connect(t)
 			var err error
-			f.me, err = members.Join(t.Context(), f.own, group, "a", []byte("old"))
+			f.me, err = members.Join(t.Context(), f.own, group, "a", []byte("old"), opts...)
 			require.NoError(t, err)
 			test(t, f)
 		})
@@ -107,6 +107,31 @@ func TestMemberSurvives(t *testing.T) {
 		require.NoError(t, err)
 		f.expect("a=old", nil)
 	})
+}
+
+func TestRejoinPublishesTheLatestData(t *testing.T) {
+	withMember(t, "own writes", func(t *testing.T, f *fixture) {
+		for _, data := range []string{"new", "newer"} {
+			_, err := f.me.Grant().SetValue(t.Context(), []byte(data), client.UntilReleased())
+			require.NoError(t, err)
+			f.disconnect(time.Minute)
+			f.expect("a="+data, nil)
+		}
+		_, err := f.me.Grant().SetValue(t.Context(), nil)
+		require.NoError(t, err)
+		f.disconnect(time.Minute)
+		f.expect("", nil)
+		require.True(t, f.me.Grant().Held())
+	})
+	withMember(t, "write by another process before a restore", func(t *testing.T, f *fixture) {
+		backup := f.Backup()
+		_, err := f.other.SetValue(t.Context(), group+"/a", []byte("new"), client.ForToken(f.me.Grant().Token()), client.UntilReleased())
+		require.NoError(t, err)
+		f.Sleep(time.Second)
+		f.Restore(backup)
+		f.Sleep(10 * time.Minute)
+		f.expect("a=new", nil)
+	}, members.WatchData())
 }
 
 func TestMemberStops(t *testing.T) {
