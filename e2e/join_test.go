@@ -5,6 +5,7 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -51,19 +52,50 @@ func TestJoinRejoinsUnlessTakenOrRevoked(t *testing.T) {
 	assert.Contains(t, survivor.Output(), "may still be listed")
 }
 
+func TestJoinStartsDuringAnOutage(t *testing.T) {
+	testenv.Slow(t, "waits for a name that is in use")
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	join := func(name string, flags ...string) *harness.Process {
+		const script = "trap '' HUP; echo working; exec sleep 600"
+		return c.CLI(t, slices.Concat([]string{"join", "/web", name, "--as", "address"}, flags, []string{"--", "sh", "-c", script})...)
+	}
+	join("taken", "--ttl=5m").Line(t, "working")
+	c.Nodes[0].Kill(t)
+	const timeout = "--timeout=2s"
+	late, stopped, duplicate := join("a", timeout), join("b", timeout), join("taken", timeout, "--ttl=5s")
+	strict := join("c", timeout, "--strict")
+	for _, p := range []*harness.Process{late, stopped, duplicate} {
+		p.Line(t, "working")
+	}
+	assert.Equal(t, 69, strict.Wait(t), strict.Output())
+	late.Signal(t, syscall.SIGHUP)
+	stopped.Signal(t, syscall.SIGTERM)
+	stopped.Wait(t)
+
+	c.Nodes[0].Start(t)
+	late.Line(t, "lockstep: /web/a has joined")
+	exits(t, c, 0, "^address$", "get", "/web/a")
+	assert.Equal(t, 76, duplicate.Wait(t), duplicate.Output())
+	exits(t, c, 0, "", "release", "/web/a", "--force")
+	assert.Equal(t, 76, late.Wait(t), late.Output())
+}
+
 func TestJoinWithdrawsBeforeItDrains(t *testing.T) {
 	t.Parallel()
 	const script = `trap 'echo "reload: $("$0" get /web/a)."' HUP
-		trap 'echo "drain: $("$0" get /web/a 2>/dev/null)."' TERM
+		trap 'echo "drain: $("$0" get /web/a 2>/dev/null)."' TERM QUIT
 		echo working; until [ -e "$1" ]; do sleep 0.1; done`
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
-	for _, mode := range []string{"--strict=false", "--strict"} {
+	for mode, stop := range map[string]syscall.Signal{
+		"--strict=false": syscall.SIGTERM, "--strict": syscall.SIGTERM, "--ttl=1m": syscall.SIGQUIT,
+	} {
 		drained := filepath.Join(t.TempDir(), "drained")
 		p := c.CLI(t, "join", "/web", "a", mode, "--as", "address", "--", "sh", "-c", script, harness.Binary(t, "lockstep"), drained)
 		p.Line(t, "working")
 		p.Signal(t, syscall.SIGHUP)
 		assert.Equal(t, "address.", p.Line(t, "reload: "), mode)
-		p.Signal(t, syscall.SIGTERM)
+		p.Signal(t, stop)
 		assert.Equal(t, ".", p.Line(t, "drain: "), mode)
 		exits(t, c, 75, "the name is in use by another process", "join", "/web", "a", "--wait", "0s", "--", "true")
 		require.NoError(t, os.WriteFile(drained, nil, 0o600))

@@ -37,6 +37,7 @@ func TestOnceRejects(t *testing.T) {
 	for flags, message := range map[string]string{
 		"--once=":                               "--once is empty",
 		"--once-per=":                           "--once-per is empty",
+		"--once-per=@daily":                     "requires --time-zone",
 		"--once=2020-01-01T02:00:00":            "without a time zone",
 		"--once=1,--retain=0s":                  "must be positive",
 		"--rerun":                               "requires --once",
@@ -51,8 +52,6 @@ func TestOnceRejects(t *testing.T) {
 	} {
 		exits(t, c, 64, message, slices.Concat([]string{"lock", "/job"}, strings.Split(flags, ","), []string{"--", "true"})...)
 	}
-	exits(t, c, 64, "requires --time-zone", "lock", "/outer", "--",
-		"env", "TZ=Europe/London", harness.Binary(t, "lockstep"), "lock", "/job", "--once-per", "@daily", "--", "true")
 
 	exits(t, c, 127, "not found", "lock", "/job", "--once", "1", "--", "no-such-program")
 	for interpreter, code := range map[string]int{"/no/such/shell": 126, "/bin/sh\r": 126, "/usr/bin/env no-such-shell": 127} {
@@ -113,6 +112,24 @@ func TestRunHistory(t *testing.T) {
 	exits(t, c, 0, "Deleted", "runs", "delete", "/job", id)
 	exits(t, c, 1, "has no run", "runs", "delete", "/job", id)
 	exits(t, c, 0, "^again$", "lock", "/job", "--once", id, "--", "echo", "again")
+
+	exits(t, c, 0, "^Deleted 1 run of /job. Scheduled times up to "+id, "runs", "prune", "/job")
+	exits(t, c, 65, "older than", "lock", "/job", "--once", id, "--", "true")
+	exits(t, c, 0, "kept 1 named run", "runs", "prune", "/job/a")
+	exits(t, c, 0, "^Deleted 1 run of /job/a.$", "runs", "prune", "/job/a", "--named")
+	exits(t, c, 0, "^Deleted 0 runs of /job.$", "runs", "prune", "/job", "--floor")
+	exits(t, c, 0, "^again$", "lock", "/job", "--once", id, "--", "echo", "again")
+}
+
+func TestOncePerReportsALateSkip(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	for delay, output := range map[time.Duration]string{0: "^$", time.Hour: "warning: skipping run .* time zone UTC"} {
+		schedule := time.Now().UTC().Add(-delay).Format("4 15 * * *")
+		args := []string{"lock", "/job/" + delay.String(), "--once-per", schedule, "--time-zone", "UTC", "--", "echo", "working"}
+		exits(t, c, 0, "^working$", args...)
+		exits(t, c, 0, output, args...)
+	}
 }
 
 func TestOnceLeavesARunUnfinishedAfterASignal(t *testing.T) {

@@ -47,7 +47,7 @@ A run is marked unfinished if it was interrupted by a crash, a signal or a lost 
 		noteLimit(out, len(runs), uint64(total), "PREFIX")
 		return nil
 	})
-	cmd.AddCommand(deleteRunCommand(conn, out))
+	cmd.AddCommand(deleteRunCommand(conn, out), pruneRunsCommand(conn, out))
 	return cmd
 }
 
@@ -56,7 +56,7 @@ func deleteRunCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:   "delete PATH ID",
 		Short: "Delete a run record",
 		Long: `Delete a run record so that the same ID can run again. Requires the force permission on PATH. A
-run that is in progress cannot be deleted.`,
+run that is in progress cannot be deleted. To free capacity, use "lockstep runs prune" instead.`,
 		Example:           `  lockstep runs delete /migrations v4.2`,
 		Args:              cli.ExactArgs("PATH", "ID"),
 		ValidArgsFunction: cli.CompletePath(conn),
@@ -76,4 +76,38 @@ run that is in progress cannot be deleted.`,
 			return render.Fprintf(out.Stdout, "Deleted run %s of %s.\n", id, path)
 		}),
 	}
+}
+
+func pruneRunsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var options once.PruneOptions
+	cmd := &cobra.Command{
+		Use:   "prune PATH",
+		Short: "Delete a job's run history",
+		Long: `Delete the scheduled runs of the job at PATH, for example after retiring it. Requires the read and
+force permissions. A run in progress is kept, and jobs below PATH are not affected.
+
+The job keeps one record, its floor, which prevents the deleted times from running again.`,
+		Example: `  lockstep runs prune /cron/report
+  lockstep runs prune /cron/report --named --floor     # remove the job completely`,
+		Args:              cli.ExactArgs("PATH"),
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	cmd.Flags().BoolVar(&options.Named, "named", false, "also delete named runs, so that their IDs can run again")
+	cmd.Flags().BoolVar(&options.Floor, "floor", false, "also delete the floor, so that all past scheduled times can run again")
+	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
+		path := args[0]
+		pruned, err := once.Prune(cmd.Context(), c, path, options) // --timeout applies to each request
+		if err != nil {
+			return err
+		}
+		if pruned.Running > 0 {
+			out.Notef("kept a run that is in progress")
+		}
+		if pruned.Named > 0 {
+			out.Notef("kept %s; to delete named runs, add --named", prose.Count(pruned.Named, "named run"))
+		}
+		floor := prose.If(pruned.Floor != "", " Scheduled times up to "+pruned.Floor+" cannot run again.")
+		return render.Fprintf(out.Stdout, "Deleted %s of %s.%s\n", prose.Count(pruned.Deleted, "run"), path, floor)
+	})
+	return cmd
 }

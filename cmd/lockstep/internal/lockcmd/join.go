@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path"
 	"slices"
 	"time"
 
@@ -40,8 +39,9 @@ func joinCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Register NAME in GROUP for as long as CMD runs. The member holds the lock GROUP/NAME and
 publishes --as as its value.
 
-By default, CMD keeps running during a cluster outage and does not receive a fencing token. Use
---strict to provide a token and stop CMD before its lock expires, as "lockstep lock" does.
+By default, CMD keeps running during a cluster outage and does not receive a fencing token. If the
+cluster is unavailable at startup, CMD starts after --timeout and joins when the cluster returns.
+Use --strict to provide a token and only run CMD while its lock is held, as "lockstep lock" does.
 
 To add a node to the cluster, use "lockstep members add".`,
 		Annotations: cmdline.Footer(`Exit Codes:
@@ -119,30 +119,21 @@ func runMember(ctx context.Context, conn *cli.Connector, out cli.Output, at stri
 	}
 	defer catchSIGPIPE()()
 	conn.Label, conn.TTL = f.label(args[0]), f.ttl
-	connecting, cancel := f.connectContext(ctx)
-	defer cancel()
-	c, err := connectJob(connecting, conn, out)
+	member, err := startMember(ctx, conn, out, at, f)
 	if err != nil {
 		return err
 	}
-	defer c.Close() // releases the name without waiting for a frozen group
-	member, err := f.awaitJoin(ctx, out, at, func(opts ...members.Option) (*members.Membership, error) {
-		opts = append(opts, members.OnStatus(statusReporter(out, at)))
-		return members.Join(withInheritedSpan(ctx), c, lockpath.Parent(at), path.Base(at), f.value, opts...)
-	})
-	if err != nil {
-		return err
-	}
+	defer member.close()
 	// The command is not running under a new lock, so keep the variables from any enclosing lock.
 	outer := slices.DeleteFunc(os.Environ(), func(v string) bool { return !lockVariable.MatchString(v) })
 	command := lockedjob.Command{
 		Path: executable, Args: args, Env: environment(outer...), KillDaemons: f.killDaemons,
 		Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr},
 	}
-	reason := func() string { return cli.Message(context.Cause(member.Context())) }
+	reason := func() string { return cli.Message(context.Cause(member.valid)) }
 	outcome, err := lockedjob.Run(command, newEndlessValidity(), lockedjob.Config{
-		Window: f.ttl, Notef: out.Notef, LossReason: reason, BeforeStop: withdrawer(out, member),
-		Revoked: member.Context().Done(), RevokedReason: reason, Yield: f.yield,
+		Window: f.ttl, Notef: out.Notef, LossReason: reason, BeforeStop: member.withdraw,
+		Revoked: member.valid.Done(), RevokedReason: reason, Yield: f.yield,
 	})
 	switch {
 	case err != nil:
@@ -152,7 +143,9 @@ func runMember(ctx context.Context, conn *cli.Connector, out cli.Output, at stri
 	case outcome.Signal != 0:
 		return cli.SignalError{Signal: outcome.Signal}
 	case outcome.Code == 0:
-		leaveGroup(ctx, member.Context(), out, member, f.ttl)
+		if joined := member.stopJoining(); joined != nil {
+			leaveGroup(ctx, joined.Context(), out, joined, f.ttl)
+		}
 	}
 	return cli.ExitError(outcome.Code)
 }
@@ -205,18 +198,12 @@ func statusReporter(out cli.Output, at string) func(error) {
 	}
 }
 
-// withdrawer returns a callback that unpublishes the member's address before its command is stopped.
-// It returns nil if member is nil.
-func withdrawer(out cli.Output, member *members.Membership) func() {
-	if member == nil {
-		return nil
-	}
-	return func() {
-		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
-		defer cancel()
-		if err := member.Withdraw(ctx); errors.Is(err, context.DeadlineExceeded) {
-			out.Notef("the cluster is unresponsive: stopping the command although its address may still be listed")
-		}
+// withdrawAddress unpublishes the member's address before its command is stopped.
+func withdrawAddress(out cli.Output, member *members.Membership) {
+	ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
+	defer cancel()
+	if err := member.Withdraw(ctx); errors.Is(err, context.DeadlineExceeded) {
+		out.Notef("the cluster is unresponsive: stopping the command although its address may still be listed")
 	}
 }
 

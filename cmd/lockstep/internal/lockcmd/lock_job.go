@@ -109,9 +109,11 @@ func (j *job) run(
 	began, started := time.Now(), false
 	cfg := lockedjob.Config{
 		Window: window, LossReason: func() string { return lossReason(j.session, j.all) }, Revoked: j.revoked.Done(), Yield: j.flags.yield,
-		Notef:      func(format string, args ...any) { j.out.Notef(format, args...) },
-		BeforeStop: withdrawer(j.out, j.member),
-		Started:    func(has func(int, bool) bool) { started = true; controls.Admit(has) },
+		Notef:   func(format string, args ...any) { j.out.Notef(format, args...) },
+		Started: func(has func(int, bool) bool) { started = true; controls.Admit(has) },
+	}
+	if j.member != nil {
+		cfg.BeforeStop = func() { withdrawAddress(j.out, j.member) }
 	}
 	controls.SetGrace(cfg.Grace())
 	outcome, err := lockedjob.Run(command, j.all, cfg)

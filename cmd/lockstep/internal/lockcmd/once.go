@@ -42,6 +42,8 @@ type onceRun struct {
 	// deadline is when to stop waiting. If untilNext is set, lookUp updates it to the next scheduled time.
 	deadline  time.Time
 	untilNext bool
+	// skipWarning is set if the start is far from the scheduled time.
+	skipWarning string
 	// attempt is nil until the cluster has recorded the start of the run.
 	attempt *once.Attempt
 }
@@ -50,7 +52,7 @@ func (o *onceFlags) define(flags *pflag.FlagSet) {
 	flags.StringVar(&o.id, "once", "", "run CMD at most once across all hosts for this run `ID`")
 	flags.StringVar(&o.schedule, "once-per", "",
 		"run CMD at most once per scheduled time; must match the cron `schedule` that starts the job")
-	flags.StringVar(&o.zone, "time-zone", "UTC", "time `zone` for --once-per; required unless this host uses UTC")
+	flags.StringVar(&o.zone, "time-zone", "", "the scheduler's time `zone`, such as UTC or Europe/Berlin; required with --once-per")
 	flags.BoolVar(&o.retry, "retry", false, "run CMD again if the last attempt failed or did not finish")
 	flags.BoolVar(&o.rerun, "rerun", false, "run CMD again even if the last attempt succeeded")
 	flags.DurationVar(&o.retain, "retain", 0,
@@ -76,8 +78,8 @@ func (o *onceFlags) check(flags *pflag.FlagSet, f lockFlags, first client.LockRe
 		return cli.Usagef("lockstep lock: --once is empty: expected a run ID such as v4.2")
 	case scheduled && o.schedule == "":
 		return cli.Usagef("lockstep lock: --once-per is empty: expected a schedule such as '0 2 * * *'")
-	case o.zone == "":
-		return cli.Usagef("lockstep lock: --time-zone is empty: expected UTC or a name such as Europe/Berlin")
+	case scheduled && o.zone == "":
+		return cli.Usagef("lockstep lock: --once-per requires --time-zone; specify the scheduler's time zone, such as UTC or Europe/Berlin")
 	case flags.Changed("retain") && o.retain <= 0:
 		return cli.Usagef("lockstep lock: invalid --retain %v: must be positive; omit it to keep the record", o.retain)
 	case f.reentrant:
@@ -85,21 +87,8 @@ func (o *onceFlags) check(flags *pflag.FlagSet, f lockFlags, first client.LockRe
 	case f.withDefaults(first).Mode != client.ModeExclusive:
 		return cli.Usagef("lockstep lock: the first lock (%s) identifies the job and must be exclusive; "+
 			"list other locks, such as shared:/b, after it", first.Path)
-	case scheduled && !flags.Changed("time-zone") && !usesUTC(f.began):
-		return cli.Usagef("lockstep lock: this host does not use UTC, so --once-per requires --time-zone; " +
-			"specify the scheduler's time zone, such as Europe/Berlin or UTC")
 	}
 	return nil
-}
-
-// usesUTC reports whether now's time zone has a zero UTC offset all year.
-func usesUTC(now time.Time) bool {
-	for month := range 12 {
-		if _, offset := now.AddDate(0, month, 0).Zone(); offset != 0 {
-			return false
-		}
-	}
-	return true
 }
 
 // runOnce calls runLocked for a run-once job, retrying until the deadline if the cluster is
@@ -158,26 +147,34 @@ func (r *onceRun) lookUp(ctx context.Context, out cli.Output, c *client.Client, 
 	if err != nil {
 		return false, err
 	}
-	r.id = status.ID
+	r.id, r.skipWarning = status.ID, cmp.Or(r.skipWarning, status.SkipWarning)
 	if r.untilNext && !status.Next.IsZero() {
 		r.deadline = r.start.Add(min(status.Next.Sub(r.start), longestWait))
 	}
-	switch {
-	case status.Succeeded() && !r.rerun:
+	if status.Succeeded() && !r.rerun {
 		r.noteSkipped(out)
 		return false, nil
-	case r.untilNext && time.Now().After(r.deadline): // avoid starting every missed run after an outage
-		return false, &cli.Error{
-			Text: fmt.Sprintf("not starting run %s: the cluster was unavailable until after the next scheduled time", r.id),
-			Code: cli.ExitUnavailable,
-			Hint: "to run it anyway, replace --once-per and --time-zone with --once " + r.id,
-		}
 	}
-	return true, nil
+	err = r.checkNotStale()
+	return err == nil, err
+}
+
+// checkNotStale returns an error after the next scheduled time, to avoid starting every missed run after an outage.
+func (r *onceRun) checkNotStale() error {
+	if !r.untilNext || !time.Now().After(r.deadline) {
+		return nil
+	}
+	return &cli.Error{
+		Text: fmt.Sprintf("not starting run %s: the cluster was unavailable until after the next scheduled time", r.id),
+		Code: cli.ExitUnavailable,
+		Hint: "to run it anyway, replace --once-per and --time-zone with --once " + r.id,
+	}
 }
 
 func (r *onceRun) noteSkipped(out cli.Output) {
-	if isInteractive(out) { // avoid triggering cron email
+	if r.skipWarning != "" {
+		out.Notef("warning: %s", r.skipWarning)
+	} else if isInteractive(out) { // avoid triggering cron email
 		out.Notef("run %s has already succeeded: skipping the command; to run it again, add --rerun", r.id)
 	}
 }
@@ -188,6 +185,9 @@ func (j *job) beginRun(ctx context.Context) (due bool, err error) {
 	r := j.flags.once
 	if r == nil {
 		return true, nil
+	}
+	if err := r.checkNotStale(); err != nil { // the server's wait limit excludes outages
+		return false, err
 	}
 	options := []once.Option{once.WithRetention(r.retain)}
 	if r.retry {

@@ -44,8 +44,8 @@ type Config struct {
 	Yield   time.Duration
 	// RevokedReason, if not nil, overrides the default revocation message.
 	RevokedReason func() string
-	// BeforeStop, if not nil, runs in a separate goroutine on the first SIGTERM or SIGINT, and delays
-	// forwarding these signals until it returns. Other signals, such as SIGHUP, do not trigger it
+	// BeforeStop, if not nil, runs in a separate goroutine on the first SIGTERM, SIGINT or SIGQUIT, and
+	// delays forwarding these signals until it returns. Other signals, such as SIGHUP, do not trigger it
 	// because servers often keep running after them.
 	BeforeStop func()
 	// Started, if not nil, is called once the command has started. Its argument reports whether a
@@ -271,7 +271,7 @@ func (r *runner) watch() Outcome {
 
 // relay passes a signal to the command. It never blocks, because the validity checks must continue.
 func (r *runner) relay(sig syscall.Signal) {
-	if r.cfg.BeforeStop == nil || sig != syscall.SIGTERM && sig != syscall.SIGINT {
+	if r.cfg.BeforeStop == nil || sig != syscall.SIGTERM && sig != syscall.SIGINT && sig != syscall.SIGQUIT {
 		r.process.Relay(sig, time.Now())
 		return
 	}
