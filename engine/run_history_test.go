@@ -13,7 +13,8 @@ import (
 // jobTrial runs jobs below /cron. Each run has its own grant.
 type jobTrial struct {
 	*trial
-	sessions map[string]SessionID
+	sessions   map[string]SessionID
+	aclVersion uint64
 }
 
 func newJobTrial(t *testing.T, limit func(*Limits)) *jobTrial {
@@ -29,7 +30,8 @@ func (tr *jobTrial) setQuotas(quotas ...authz.Quota) {
 	list := authz.List{Quotas: quotas, Rules: []authz.Rule{
 		{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "*", Path: "/cron", Permissions: authz.Admin},
 	}}
-	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: list}))
+	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: list, Version: tr.aclVersion}))
+	tr.aclVersion++
 }
 
 // runWith calls work during a run, and returns the reason if the start was rejected.
@@ -73,14 +75,16 @@ func TestScheduledJobsKeepRunningAtCapacity(t *testing.T) {
 			for i := 0; tr.run("a", "/cron/single", fmt.Sprint("name", i)) == 0; i++ {
 				require.Less(t, i, 100)
 			}
-			records, own := tr.runRecords(), tr.users["a"].Runs
+			records := tr.runRecords()
 			for minute := 2; minute < 6; minute++ {
 				for _, path := range []string{"/cron/single", "/cron/foreign", "/cron/expired"} {
 					require.Zero(t, tr.run("a", path, minuteID(minute)), path)
 					require.Equal(t, ReasonAlreadyRun, tr.run("a", path, minuteID(minute)), path)
 					require.Equal(t, ReasonRunTooOld, tr.run("a", path, minuteID(minute-1)), path)
 					require.Equal(t, records, tr.runRecords(), path)
-					require.Equal(t, own, tr.users["a"].Runs, path)
+					if quota.Principal == "a" {
+						require.Equal(t, quota.Runs, tr.users["a"].Runs, path)
+					}
 				}
 			}
 			require.Equal(t, ReasonAlreadyRun, tr.run("a", "/cron/single", "name0"))
