@@ -130,6 +130,18 @@ func TestRevocationOfStuckWorkEndsAfterTheMargin(t *testing.T) {
 	})
 }
 
+func TestRevocationSparesTheOtherLocksOfABlock(t *testing.T) {
+	testenv.Slow(t, "outlasts a margin")
+	run(t, func(s *scenario) {
+		holder := s.open("ttl=10").Hold("lock /a /b")
+		s.revoke("/a", holder)
+		s.awaitUnused("/a")
+		s.requireStaysHeld("/b")
+		holder.ReleaseLost()
+		s.awaitUnused("/")
+	})
+}
+
 func TestBlockedEventLoopDoesNotDelayRevocation(t *testing.T) {
 	testenv.Slow(t, "outlasts a margin")
 	run(t, func(s *scenario) {
