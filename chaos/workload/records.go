@@ -85,6 +85,7 @@ func (w *worker) runOnce(ctx context.Context, a *plan.Once) bool {
 		_, err = once.Do(ctx, w.client, a.Path, strings.Replace(local, "T", " ", w.draw(2)), job, options...)
 	default:
 		start := scheduled.Add(time.Duration(w.draw(55)-5) * time.Second)
+		options = append(options, once.WithLock(client.WithWait(time.Hour))) // by default, a backfill does not wait
 		_, err = once.DoScheduled(ctx, w.client, a.Path, once.Schedule{Cron: "* * * * *", TimeZone: "UTC", Start: start}, job, options...)
 	}
 	return w.concluded(op, call.Operation, err)
