@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// ProtocolVersion is the wire protocol version used by this client.
-	ProtocolVersion = 8
+	ProtocolVersion = 9
 	// maxOutstanding is the maximum number of in-flight writes per session. It matches the number of
 	// responses the server retains. Additional requests are queued in the client.
 	maxOutstanding = 64

@@ -3,7 +3,7 @@ package engine
 import "fmt"
 
 // batchVersion is the first byte of every batch. Increment it whenever the format changes.
-const batchVersion = 9
+const batchVersion = 10
 
 // Minimum encoded sizes, used to reject impossible element counts before allocating memory.
 const (

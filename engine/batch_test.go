@@ -120,7 +120,7 @@ func TestBatchFormatIsPinned(t *testing.T) {
 			Request: Request{Session: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
 		},
 	}})
-	assert.Equal(t, "\x09\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
+	assert.Equal(t, "\x0a\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
 }
 
 // After changing batchVersion, delete the golden file and run the test with -rewrite.

@@ -17,7 +17,7 @@ import (
 const (
 	snapshotMagic = "LKSN"
 	// snapshotVersion identifies the format. Lower numbers belong to pre-release builds.
-	snapshotVersion = 27
+	snapshotVersion = 28
 	// maxRecordBytes is the maximum record size. The largest record is an ACL with the maximum number of revocations.
 	maxRecordBytes = 40 << 20
 	// chunkBytes is the I/O buffer size.

@@ -26,7 +26,7 @@ import (
 // testdata/data holds the data directories of a small cluster for each supported format. Before
 // releasing a format change, generate an archive for the new format:
 //
-//	go test ./nodes -run TestDataOfEveryFormat -write-data testdata/data/10.tar.gz
+//	go test ./nodes -run TestDataOfEveryFormat -write-data testdata/data/11.tar.gz
 var writeData = flag.String("write-data", "", "write the data directories of a new cluster to this file")
 
 func TestDataOfEveryFormat(t *testing.T) {

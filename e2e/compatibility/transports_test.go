@@ -41,7 +41,7 @@ func TestTransportsOfTheFirstRelease(t *testing.T) {
 		1, 0, 0, 0, 0, 0, 1, 0, 0, // hello, with a window of 64 KiB
 		2, 0, 0, 0, 1, 0, 0, 0, 3, // open stream 1 for requests
 		3, 0, 0, 0, 1, 0, 0, 0, 8, // eight bytes of data
-		0, 0, 0, 4, 0x08, 8, 0x38, 1, // client Hello, protocol version 8
+		0, 0, 0, 4, 0x08, 9, 0x38, 1, // client Hello, protocol version 9
 	})
 	require.NoError(t, err)
 	header := read(9)

@@ -22,7 +22,7 @@ type identityRecord struct {
 }
 
 // identityFormat is the format version of the whole directory. Lower numbers belong to pre-release builds.
-const identityFormat = 9
+const identityFormat = 10
 
 // checkFormat checks the format version in an identity file. It ignores all other fields, which depend on the format.
 func checkFormat(path string, data []byte) error {

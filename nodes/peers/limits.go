@@ -10,7 +10,7 @@ import (
 const (
 	// Version is the protocol version for both peer and client connections. It is only incremented for
 	// incompatible changes.
-	Version = 8
+	Version = 9
 	// MaxHello is the maximum size of a Hello in bytes.
 	MaxHello = 8 << 10
 	// MaxClientFrame is the maximum size in bytes of a frame from a client, or from a node that

@@ -598,7 +598,7 @@ type Hello struct {
 	// The names of the sending node and the intended receiver. Set for KIND_RELAY and KIND_PEER.
 	FromNode string `protobuf:"bytes,8,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	ToNode   string `protobuf:"bytes,9,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
-	// The sender's protocol version. The current version is 8.
+	// The sender's protocol version. The current version is 9.
 	Version uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// The expected cluster name. If empty, any cluster is accepted.
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`

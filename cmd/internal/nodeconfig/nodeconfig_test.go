@@ -202,7 +202,7 @@ func TestMembersApplyOnlyToNewNode(t *testing.T) {
 	require.NoError(t, os.Mkdir(l.Data, 0o700))
 	identity, err := json.Marshal(disk.Identity{Cluster: "dev", Node: "n1", Epoch: 1})
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(l.Data, "identity.json"), append([]byte(`{"format":9,`), identity[1:]...), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(l.Data, "identity.json"), append([]byte(`{"format":10,`), identity[1:]...), 0o600))
 	require.NoError(t, l.Validate())
 }
 
