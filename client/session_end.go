@@ -68,7 +68,8 @@ func (f *endRequest) sendAfterWork() {
 		for _, h := range s.grants.byLock {
 			h.startMarginLocked(0) // the session has already waited for the margin
 		}
-		for s.hasWorkLocked() && s.waitLocked(s.ctx) {
+		for s.cause == nil && s.hasWorkLocked() {
+			s.waitLocked(s.ctx)
 		}
 	}
 	f.sendLocked()

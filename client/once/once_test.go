@@ -273,19 +273,19 @@ func TestScheduledRunWaitsUntilTheNextScheduledTime(t *testing.T) {
 				if test.busy > 0 {
 					overrun, err := f.c.Acquire(t.Context(), report)
 					require.NoError(t, err)
-					defer time.AfterFunc(test.busy, func() { assert.NoError(t, overrun.Release(t.Context())) }).Stop()
+					defer f.Clocks().Mono.AfterFunc(test.busy, func() { assert.NoError(t, overrun.Release(t.Context())) }).Stop()
 				}
 				if test.outage > 0 && test.busy > 0 {
-					time.AfterFunc(time.Second, partition)
+					f.Clocks().Mono.AfterFunc(time.Second, partition)
 				} else if test.outage > 0 {
 					partition()
 				}
-				defer time.AfterFunc(test.outage, f.Net().HealAll).Stop()
-				began, schedule := time.Now(), once.Schedule{Cron: test.cron, TimeZone: "UTC"}
+				defer f.Clocks().Mono.AfterFunc(test.outage, f.Net().HealAll).Stop()
+				began, schedule := f.Clocks().Mono.Now(), once.Schedule{Cron: test.cron, TimeZone: "UTC"}
 				ran, err := once.DoScheduled(t.Context(), own, report, schedule, nothing, once.WithLock(test.opts...))
 				require.ErrorIs(t, err, test.want)
 				assert.Equal(t, test.want == nil, ran)
-				assert.InDelta(t, test.took.Seconds(), time.Since(began).Seconds(), 30)
+				assert.InDelta(t, test.took.Seconds(), f.Clocks().Mono.Since(began).Seconds(), 30)
 			})
 		})
 	}
