@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -24,6 +25,8 @@ type openRequest struct {
 	*query
 	// opens is the new session. init fills it in from the response.
 	opens *Session
+	// isDecided is set by the response or the timeout, whichever comes first.
+	isDecided atomic.Bool
 }
 
 // NewSession opens a session and keeps it alive until it is ended or the client is closed. In a
@@ -162,8 +165,14 @@ func (o *openRequest) abandon() {
 	}
 }
 
+// overdue implements handler.
+func (o *openRequest) overdue(c *call) bool { return o.isDecided.Swap(true) || o.query.overdue(c) }
+
 // responded implements handler.
 func (o *openRequest) responded(c *call, f *lockstepv1.NodeFrame, err error) {
+	if o.isDecided.Swap(true) {
+		return // the caller got a timeout, so nothing could ever end the session
+	}
 	if err == nil && f.GetRejection() != nil {
 		err = rejected("", "", f.GetRejection())
 	}

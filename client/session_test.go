@@ -337,6 +337,20 @@ func TestAbandonedOpeningIsEnded(t *testing.T) {
 	})
 }
 
+func TestResponseThatRacesWithATimeoutOpensNoSession(t *testing.T) {
+	run(t, func(t *testing.T) {
+		c := newService(t, "n1").connect(t, "c")
+		o := c.home.newOpening(nil)
+		l := o.opens.link
+		o.link, o.via = l, l.conn
+		o.handler.overdue(&o.call)
+		require.Error(t, (<-o.done).err)
+		opened := &lockstepv1.SessionOpened{Session: 7, TtlNs: int64(10 * time.Second), GraceNs: int64(time.Second)}
+		o.handler.responded(&o.call, &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: opened}}, nil)
+		assert.Zero(t, l.load())
+	})
+}
+
 func TestEventsOfASlowReader(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
