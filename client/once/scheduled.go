@@ -58,9 +58,11 @@ func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule,
 	if !deadline.After(began) {
 		startBy = began.Add(lateStartLimit)
 	}
-	err = retryUntil(ctx, c, deadline, func(ctx context.Context, endWait func() bool) (err error) {
+	var wasGranted bool
+	attempt := func(ctx context.Context, endWait func() bool) (err error) {
 		limited := append(slices.Clip(opts), WithLock(client.WithWait(max(deadline.Sub(api.Now()), 0))))
 		ran, err = do(ctx, c, path, status, job, limited, func() error {
+			wasGranted = true
 			// The server's wait limit excludes outages, so a grant can arrive much later.
 			if isInTime := endWait(); !isInTime || !hasWait && api.Now().After(startBy) {
 				detail := "not starting run " + status.ID + ": it was delayed past the next scheduled time or the wait limit"
@@ -69,7 +71,15 @@ func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule,
 			return nil
 		})
 		return err
-	})
+	}
+	for tries := 0; ; tries++ {
+		wasGranted = false
+		err = retryUntil(ctx, c, deadline, attempt)
+		isLostBeforeStart := wasGranted && !ran && errors.Is(err, client.ErrLost)
+		if !isLostBeforeStart || !api.Now().Before(deadline) || !c.Backoff(ctx, tries) {
+			break
+		}
+	}
 	if err == nil && !ran && status.SkipWarning != "" {
 		api.Warn(status.SkipWarning, "path", path)
 	}

@@ -153,6 +153,21 @@ func TestScheduledJobWaitsUntilTheNextScheduledTime(t *testing.T) {
 	})
 }
 
+func TestScheduledJobSurvivesALossBeforeItStarts(t *testing.T) {
+	run(t, func(s *scenario) {
+		n := s.newNetwork()
+		c, holder := s.open("ttl=15", n.env...), s.open("").Hold("lock /job")
+		job := c.Start("once /job cron=@yearly time_zone=UTC")
+		s.awaitWaiters("/job", 1)
+		n.delayRequests() // the client receives its grant, but cannot record the start
+		holder.Release()
+		time.Sleep(500 * time.Millisecond)
+		s.cli("release /job --force --now")
+		n.heal()
+		job.Held().Release()
+	})
+}
+
 func TestLateSkipIsLogged(t *testing.T) {
 	run(t, func(s *scenario) {
 		c := s.open("")

@@ -160,11 +160,12 @@ func (s *scenario) newNetwork() network {
 	return network{r, []string{"LOCKSTEP_ENDPOINTS=" + address, "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_TRANSPORT=tcp"}}
 }
 
+func (n network) delayRequests()  { n.relay.Cut("client", "node") }
 func (n network) delayResponses() { n.relay.Cut("node", "client") }
 func (n network) reset()          { n.relay.Reset("client", "node") }
 
 func (n network) partition() {
-	n.relay.Cut("client", "node")
+	n.delayRequests()
 	n.delayResponses()
 }
 

@@ -63,7 +63,7 @@ class Attempt:
         check_flags(retry=retry, rerun=rerun)
         retention_ms = 0 if retention is None else round(seconds("retention", retention, 0.001, DECADE) * 1000)
         self._options = {"retry": retry, "rerun": rerun, "retentionMs": retention_ms}
-        self._lock, self._nonce = lock, os.urandom(16).hex()
+        self._lock = lock
         self._query = query(lock._terms.paths[0], run_id)
         self._is_scheduled = isinstance(run_id, Schedule)
         self._waits_until_next = self._is_scheduled and wait is None
@@ -79,6 +79,11 @@ class Attempt:
             raise TypeError("the job is an `async def`: use once_async")
         if not blocking(self._is_due)():
             return False
+        while True:
+            with self._retrying_lost_start():
+                return self._run_locked(job)
+
+    def _run_locked(self, job: Callable[[Grant], object]) -> bool:
         with self._ignoring_late_loss(), self._lock as grant:
             if not blocking(self._start)(grant):
                 return False
@@ -93,6 +98,11 @@ class Attempt:
         _check_job(job)
         if not await self._is_due():
             return False
+        while True:
+            with self._retrying_lost_start():
+                return await self._run_locked_async(job)
+
+    async def _run_locked_async(self, job: Callable[[Grant], Awaitable[object]]) -> bool:
         with self._ignoring_late_loss():
             async with self._lock as grant:
                 if not await self._start(grant):
@@ -120,13 +130,27 @@ class Attempt:
         if status.get("run", {}).get("state") == _SUCCEEDED and not self._options["rerun"]:
             self._report_skip()
             return False
-        deadline = began + self._wait
+        self._deadline = began + self._wait
         if self._waits_until_next:
-            deadline = min(time_of(status["nextTime"]).timestamp(), began + 30 * DAY)
-            self._start_by = deadline if deadline > began else began + _LATE_START_LIMIT
-        wait = max(deadline - time.time(), 0) if self._is_scheduled else self._wait
-        self._lock._terms = self._lock._terms._replace(wait=wait, campaign=self._is_scheduled)
+            self._deadline = min(time_of(status["nextTime"]).timestamp(), began + 30 * DAY)
+            self._start_by = self._deadline if self._deadline > began else began + _LATE_START_LIMIT
+        self._prepare_request()
         return True
+
+    def _prepare_request(self) -> None:
+        wait = max(self._deadline - time.time(), 0) if self._is_scheduled else self._wait
+        self._lock._terms = self._lock._terms._replace(wait=wait, campaign=self._is_scheduled)
+        self._nonce, self._is_starting = os.urandom(16).hex(), False
+
+    @contextmanager
+    def _retrying_lost_start(self) -> Iterator[None]:
+        """Lets a scheduled run wait again if it lost its lock before the job was called."""
+        try:
+            yield
+        except LockLost:
+            if not (self._is_scheduled and self._is_starting and time.time() < self._deadline):
+                raise
+            self._prepare_request()
 
     def _report_skip(self) -> None:
         if self._skip_warning:
@@ -136,7 +160,7 @@ class Attempt:
         """Returns False if the run succeeded while this call was waiting for the lock."""
         if time.time() > self._start_by:
             raise NotAcquired(f"not running {self._query['id']!r} of {grant.path}: the next scheduled time has passed", "timed_out")
-        core = grant._claim.core
+        core, self._is_starting = grant._claim.core, True
         body = {**self._query, **self._options, "token": grant.token, "nonce": self._nonce, "host": core.hostname}
         try:
             await _HolderRequest(grant, "RunService/StartRun", body).wait()
@@ -161,6 +185,7 @@ class Attempt:
     def _running(self, grant: Grant) -> Iterator[None]:
         """Wraps the job and records its outcome. A cancellation or signal leaves the run unfinished."""
         grant.check()  # if the start was slow, the next holder may already be running
+        self._is_starting = False
         before = _run_id.set(self._query["id"])
         try:
             yield

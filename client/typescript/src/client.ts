@@ -114,13 +114,17 @@ export class Client implements AsyncDisposable {
     const signals = [options.signal, options.within?.signal];
     const { id, run, nextTime, skipWarning } = await channel.request("resolveRun", [wait.lookupTerms(), query], { signals });
     let ran = false;
-    const work = async (grant: Grant) => {
-      wait.checkNotStale(id);
-      ran = await new Attempt(channel, grant, id).run(job, options);
-    };
-    if (!run || runOf(run).state !== "succeeded" || options.rerun) {
+    for (let isDue = !run || runOf(run).state !== "succeeded" || options.rerun; isDue; ) {
+      let attempt: Attempt | undefined;
+      const work = async (grant: Grant) => {
+        wait.checkNotStale(id);
+        attempt = new Attempt(channel, grant, id);
+        ran = await attempt.run(job, options);
+      };
+      isDue = false;
       await deliver(this.#acquire(wait.lockTerms(nextTime), options), work, terms).catch((error) => {
-        if (!ran) throw error; // it is harmless to lose the lock after the job returns
+        isDue = !!attempt?.isStarting && wait.mayRetry(error, nextTime);
+        if (!ran && !isDue) throw error; // it is harmless to lose the lock after the job returns
       });
     }
     if (!ran && skipWarning) channel.warn(`${path}: ${skipWarning}`);

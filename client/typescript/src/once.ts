@@ -57,6 +57,11 @@ export class RunWait {
     return { ...this.#terms, waitMs: Math.max(this.#began + waitMs - Date.now(), 0), campaign: true };
   }
 
+  /** Reports whether a scheduled run may wait again after an error that prevented its start. */
+  mayRetry(error: unknown, nextTime: string): boolean {
+    return this.#isScheduled && error instanceof LockLostError && this.lockTerms(nextTime).waitMs > 0;
+  }
+
   checkNotStale(id: string): void {
     if (Date.now() <= this.#startBy) return;
     throw new NotAcquiredError(`not running "${id}" of ${this.#terms.paths[0]}: the next scheduled time has passed`, "timed_out");
@@ -65,6 +70,8 @@ export class RunWait {
 
 /** The part of a `once` call that holds the lock. */
 export class Attempt {
+  /** Set until the job is called. */
+  isStarting = true;
   readonly #nonce = randomUUID();
   /** The job's lock and the enclosing ones. */
   readonly #holds: Hold[];
@@ -81,6 +88,7 @@ export class Attempt {
   async run(job: Job, options: OnceOptions): Promise<boolean> {
     if (!(await this.#start(options))) return false;
     this.grant.check(); // if the start was slow, the next holder may already be running
+    this.isStarting = false;
     try {
       if (types.isGeneratorObject(await job(this.grant, this.id))) throw new TypeError("the job returned a generator instead of running");
     } catch (error) {
