@@ -66,7 +66,6 @@ class Block:
         while self.frame.f_back and _enters_for_its_caller(self.frame, self.frame.f_back):
             self.frame = self.frame.f_back
         self.transferable = not _is_at_with_statement(self.frame)
-        self.is_pinned = not self.transferable and not self.frame.f_code.co_flags & _GENERATOR
         self._task: Any = None
         self._canceled = False
 
@@ -143,8 +142,7 @@ def avoid_frozen_loop(terms: Terms, nested_in: Iterable[Claim] = ()) -> Terms:
         if not isinstance(other, Claim) or isinstance(other, WaitingRequest) or not other.is_in_use():
             continue
         in_other_task = other.event_loop is loop and other.number not in current_caller().claims
-        may_need_loop = other.thread == _native.thread_id() or not (other.event_loop or other.is_pinned)  # as with asyncio.to_thread
-        if in_other_task or (may_need_loop and other.terms.overlaps(terms)):
+        if in_other_task or other.terms.overlaps(terms):  # another thread may be waiting for the loop, too
             advice = f"waiting would block the event loop while {other.terms.paths[0]} is in use: use `async with` or an _async method"
             return terms._replace(wait=0, deadlock_advice=advice)
     return terms

@@ -35,8 +35,6 @@ class Claim(Call[None]):
     client: object = None
     """Keeps the Client alive, which would otherwise close when the application drops it."""
     margin = 0.0
-    is_pinned = False
-    """True for a `with` statement outside a generator, which only its own thread or task can exit."""
     lost_inner: Claim | None = None
     """The most recently lost claim that this one surrounds."""
 
@@ -75,7 +73,7 @@ class Claim(Call[None]):
             await self.acquire()
         except Error as error:
             if isinstance(error, NotAcquired) and self.terms.deadlock_advice:
-                error = Deadlock(f"{error}; {self.terms.deadlock_advice}", "deadlock")
+                error = Deadlock(self.terms.deadlock_advice, "deadlock")
             self.fail(type(error)(f"{self.terms.paths[0]}: {error}", error.reason))
         self.core.unqueued.leave(self)
         if not self.stopped:

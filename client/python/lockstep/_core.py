@@ -294,12 +294,12 @@ class Core:
         self._interrupt("it belongs to the parent process", "forked")
 
     def exit(self) -> None:
-        """Releases all locks. If a thread or child process may still be using them, they are left to expire instead."""
+        """Releases all locks. If an open block, a thread or a child process may be using them, they are left to expire."""
         alone = all(thread is threading.current_thread() or thread.name == "lockstep" for thread in threading.enumerate())
         if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].active_children():  # its exit hook may run later
             alone = False
         for call in self.calls.copy():
-            if not call.granted or (alone and (not call.in_block or call.thread == _native.thread_id())):
+            if not call.granted or (alone and not call.in_block):
                 call.stop()
         if not self.holders():
             self.close()

@@ -17,7 +17,7 @@ from ._acquire import SessionClaim
 from ._blocks import Block, Caller, avoid_frozen_loop, current_caller, on_stack, opener
 from ._claim import Claim
 from ._core import Core
-from ._errors import Error, LockLost, NotAcquired, Rejected, copy_error
+from ._errors import Deadlock, Error, LockLost, NotAcquired, Rejected, copy_error
 from ._grant import Grant
 from ._host import blocking
 from ._lease import Adoption
@@ -97,12 +97,15 @@ class Lock:
         return self._acquire_async(self._terms, _origin(), self._mine())
 
     def try_acquire_async(self) -> Coroutine[Any, Any, Grant | None]:
-        """Acquires the locks without waiting. Returns None if they are unavailable."""
+        """Acquires the locks without waiting. Returns None if they are unavailable, but raises Deadlock if `within` is missing."""
 
         async def try_acquire_async(origin: _Origin, mine: list[Grant]) -> Grant | None:
-            with suppress(NotAcquired):
+            try:
                 return await self._acquire_async(self._terms._replace(wait=0), origin, mine)
-            return None
+            except Deadlock:
+                raise
+            except NotAcquired:
+                return None
 
         return try_acquire_async(_origin(), self._mine())
 
@@ -141,8 +144,9 @@ class Lock:
         core, caller = self._get_core(), origin.caller
         statements = [other for other in origin.enclosing if other.caller is caller and not other.transferable]
         outer = self._outer(core, statements if block and not block.transferable else [])
-        if outer and not self._within and any(other.grant._claim.outer is outer for other in caller.blocks.copy()):
-            outer = None  # its only child is a block that does not enclose this one, such as one in a suspended generator
+        children = (claim for claim in caller.claims.copy().values() if claim.outer is outer and not claim.stopped)
+        if outer and not self._within and any(child.in_block or child.lost.is_set for child in children):
+            outer = None  # its only child is a block in a suspended generator, or a lost one that is waiting for its margin
         if terms.secret is not None:
             return Adoption(core, terms, outer)
         nested_in = set(outer.stack() if outer else ())
@@ -150,6 +154,8 @@ class Lock:
         own += caller.claims.copy().values() if terms.reentrant else ()
         for claim in () if terms.detached else own:
             if claim.core is core and claim not in nested_in and claim.is_in_use() and claim.terms.overlaps(terms):
+                if not terms.wait and not terms.reentrant and claim.terms.paths == terms.paths:
+                    break  # a check whether the lock is free, which `within` would not change
                 advice = f"the caller already holds {claim.terms.paths[0]}: pass that grant as within=, or wait with detached=True"
                 return SessionClaim(core, terms._replace(wait=0, deadlock_advice=advice), outer)
         return SessionClaim(core, avoid_frozen_loop(terms, nested_in), outer)
@@ -157,7 +163,7 @@ class Lock:
     async def _acquire_async(self, terms: Terms, origin: _Origin, keep_in: list[Grant], block: Block | None = None) -> Grant:
         with AcquireSpan(terms) as traced:
             claim, claims = self._new_claim(traced, origin, block), origin.caller.claims
-            claim.client, claim.in_block, claim.is_pinned = self._get_core, bool(block), bool(block and block.is_pinned)
+            claim.client, claim.in_block = self._get_core, bool(block)
             try:
                 claim.core.submit(claim, claim.run)
                 claims[claim.number] = claim

@@ -373,7 +373,8 @@ asyncio.run(main())
         self.assertEqual([(inside, self.is_nested()) async for inside in rows()], [(True, False)])
         async with asynccontextmanager(rows)():
             self.assertTrue(self.is_nested())
-            self.assertIsNone(await asyncio.create_task(lock(self.path + "/below").try_acquire_async()))
+            with self.assertRaises(Deadlock):
+                await asyncio.create_task(lock(self.path + "/below").try_acquire_async())
 
     def test_pickling(self) -> None:
         # cloudpickle sends a function by value, with everything in its closure.
@@ -441,6 +442,8 @@ child.join()
                 self.assertRaisesRegex(Deadlock, "within=", request.acquire)
                 self.assertRaisesRegex(Deadlock, "within=", stack.enter_context, request)
             self.assertRaisesRegex(Deadlock, "within=", asyncio.run, in_a_task())
+            self.assertRaisesRegex(Deadlock, "within=", lock(self.path + "/a").try_acquire)
+            self.assertIsNone(lock(self.path).try_acquire())
             with lock(self.path + "-detached", detached=True):
                 self.assertRaisesRegex(Deadlock, "within=", enter, lock(self.path, wait=5))
             lock(self.path + "/a", within=outer).acquire().release()
@@ -489,17 +492,17 @@ child.join()
         self.assertRaisesRegex(Deadlock, "async with", enter, lock(self.path, wait=5))
         self.assertRaisesRegex(Deadlock, "async with", client.acquire_lease, self.path, ttl=5, wait=5)
         grant.release()
-        entered = threading.Event()
+        entered, loop = threading.Event(), asyncio.get_running_loop()
 
         @lock(self.path)
         def work() -> None:
             entered.set()
-            eventually(lambda: client.explain(self.path).waiters)
+            asyncio.run_coroutine_threadsafe(asyncio.sleep(0), loop).result()
 
-        threading.Thread(target=work, daemon=True).start()
+        worker = loop.run_in_executor(None, work)
         entered.wait()
-        with lock(self.path + "-own"):
-            lock(self.path).acquire().release()
+        self.assertRaisesRegex(Deadlock, "async with", enter, lock(self.path, wait=5))
+        await worker
 
     async def test_blocking_the_holder(self) -> None:
         grant = await asyncio.create_task(lock(self.path).acquire_async())
@@ -847,7 +850,8 @@ assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data
         with shared:
             with self.assertRaises(LockLost), shared, lock(self.path + "-lost") as lost:
                 command("release", lost.path, "--force", "--now")
-            self.assertRaisesRegex(lockstep.Rejected, "already has a nested call", enter, shared)
+            self.assertRaises(Deadlock, enter, shared)
+            enter(lock(self.path + "-next"))
         self.assertFalse(free(self.path))
 
     def test_unwrapped_exception_group_releases(self) -> None:
@@ -952,6 +956,14 @@ multiprocessing.get_context("fork").Process(target=work).start()
 holds = threading.Event()
 threading.Thread(target=lambda: (lockstep.lock(path).acquire(), holds.set(), threading.Event().wait()), daemon=True).start()
 holds.wait()
+""")
+        self.assertFalse(free(self.path))
+
+    def test_exit_spares_a_block_that_a_later_hook_may_use(self) -> None:
+        self.program("""
+import contextlib
+stack = contextlib.ExitStack()
+stack.enter_context(lockstep.lock(path))
 """)
         self.assertFalse(free(self.path))
 
