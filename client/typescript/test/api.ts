@@ -233,6 +233,13 @@ test("a revoked lease is released while the event loop is blocked", async () => 
   await assert.rejects(work, { reason: "revoked" });
 });
 
+test("a lease is released although its first lock was broken", async () => {
+  await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
+  const { secret } = await own.acquireLease(["/node/partial/a", "/node/partial/b"], { ttlMs: 600_000 });
+  await own.adopt(secret, (grant) => command("release", grant.path, "--force", "--now")).catch(() => {});
+  assert(await free("/node/partial/b"));
+});
+
 test("a block keeps its lock after the loss of a child that has ended", async () => {
   await using own = new Client({ ttlMs: 600_000, logger: loggerOf([]) });
   const outer = await own.lock("/node/ended/outer");

@@ -137,7 +137,8 @@ export class Adoption extends Claim {
 
   protected async free(): Promise<boolean> {
     const { link } = this.target;
-    return !this.#lease.token || release(link, this.#lease, () => !link.removed);
+    const { secret, adopter, token } = this.#lease; // a token would be rejected if only its lock was force-released
+    return !token || release(link, { secret, adopter }, () => !link.removed);
   }
 
   readonly #isSearching = () => this.wanted() && !this.#lease.token;
