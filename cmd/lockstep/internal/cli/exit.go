@@ -83,7 +83,7 @@ var specificExits = []exitRule{
 	{certs.ErrNoIdentity, ExitNotPermitted, "use a certificate with a name that the nodes accept: see docs/operate/external-ca.md"},
 	{once.ErrUnfinished, ExitRecord, "check for partial work from that attempt, then use --once ID --retry to run it again"},
 	{once.ErrFailed, ExitRecord, "use --once ID --retry to run it again"},
-	{once.ErrTooOld, ExitRecord, "run `lockstep runs PATH` to see past runs"},
+	{once.ErrTooOld, ExitRecord, "its record was evicted or pruned; to allow such times again, see `lockstep runs prune --help`"},
 	{client.ReasonRunActive, ExitNotAcquired, "wait for the run to finish, or stop it with `lockstep release PATH --force`"},
 	{client.ReasonRunUnknown, ExitNotAcquired, "run `lockstep runs PATH` to see the latest attempt"},
 	{acledit.ErrFile, ExitUsage, ""},

@@ -17,7 +17,8 @@ func limiterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:   "limiter PATH --rate N --period DURATION",
 		Short: "Show a rate limiter's remaining permits",
 		Long: `Show a rate limiter's remaining permits without consuming any. Specify the same settings as the
-application, because the cluster does not store them. Requires the acquire permission on PATH.`,
+application, because the cluster does not store them. Another period or key selects another bucket,
+which appears full if it is not in use. Requires the acquire permission on PATH.`,
 		Example: `  lockstep limiter /rates/mail --rate 100 --period 1m
   lockstep limiter /rates/login --rate 5 --period 1h --key ann@example.com`,
 		Args: cli.ExactArgs("PATH"),
@@ -29,7 +30,7 @@ application, because the cluster does not store them. Requires the acquire permi
 	key := cmd.Flags().String("key", "", "show the bucket for this key")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if *rate <= 0 || *period <= 0 {
-			return cli.Usagef("specify a positive --rate and --period, such as --rate 100 --period 1m")
+			return cli.Usagef("lockstep limiter: specify a positive --rate and --period, such as --rate 100 --period 1m")
 		}
 		return nil
 	}

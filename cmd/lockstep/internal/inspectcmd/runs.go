@@ -100,6 +100,9 @@ The job keeps one record, its floor, which prevents the deleted times from runni
 		if err != nil {
 			return err
 		}
+		if pruned == (once.Pruned{}) {
+			out.Notef("%s has no run history; to list the jobs below it, run: lockstep runs %s", path, prose.ShellArg(path, "PATH"))
+		}
 		if pruned.Running > 0 {
 			out.Notef("kept a run that is in progress")
 		}
