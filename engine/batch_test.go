@@ -151,18 +151,18 @@ func TestDecodeBatchRejectsDamage(t *testing.T) {
 		want error
 	}{
 		{"nothing", "", ErrCorrupt},
-		{"newer version", "\x0a\x00\x00", ErrVersion},
+		{"newer version", "\x0b\x00\x00", ErrVersion},
 		{"obsolete version", "\x04\x00\x01\x02\x01", ErrObsolete},
-		{"newer command", "\x09\x00\x01\x63\x00", ErrVersion},
-		{"bytes after the end", "\x09\x00\x00\x00", ErrCorrupt},
-		{"long form of a number", "\x09\x80\x00\x00", ErrCorrupt},
-		{"overflowing number", "\x09" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
-		{"time beyond the end of time", "\x09\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
-		{"more commands than bytes", "\x09\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
-		{"text longer than the bytes", "\x09\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
-		{"hash cut short", "\x09\x00\x01\x03\x01\x02", ErrCorrupt},
-		{"too many commands", "\x09\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
-		{"event number of more than 32 bits", "\x09\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
+		{"newer command", "\x0a\x00\x01\x63\x00", ErrVersion},
+		{"bytes after the end", "\x0a\x00\x00\x00", ErrCorrupt},
+		{"long form of a number", "\x0a\x80\x00\x00", ErrCorrupt},
+		{"overflowing number", "\x0a" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
+		{"time beyond the end of time", "\x0a\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
+		{"more commands than bytes", "\x0a\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
+		{"text longer than the bytes", "\x0a\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
+		{"hash cut short", "\x0a\x00\x01\x03\x01\x02", ErrCorrupt},
+		{"too many commands", "\x0a\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
+		{"event number of more than 32 bits", "\x0a\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := DecodeBatch([]byte(c.data))

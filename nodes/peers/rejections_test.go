@@ -65,7 +65,7 @@ func TestStreamsThatAreRejected(t *testing.T) {
 		},
 		"newer version": {
 			user, transport.PurposeOps, client(), func(h *lockstepv1.Hello) { h.Version = Version + 1 },
-			lockstepv1.Code_CODE_VERSION, "not 9",
+			lockstepv1.Code_CODE_VERSION, "not 10",
 		},
 		"node of another cluster": {
 			node, transport.PurposeRaft, good(), func(h *lockstepv1.Hello) { h.Cluster = "c2" },
