@@ -84,7 +84,7 @@ func (i *Checker) compareWithPredecessor(n, before *raftNode) {
 		}
 	}
 	n.agreed = before.agreed
-	n.earlierStart = max(before.earlierStart, before.start)
+	n.earlierStart = max(before.earlierStart, before.peerStart)
 }
 
 // beginWith uses a restored cluster's snapshot as its first entry, unless it already has entries.

@@ -53,9 +53,9 @@ type peerIdentities struct {
 	inherited map[string]diskRecord
 	// outdated is set if the disk is marked as stale. condemned is set if it was already marked at startup.
 	outdated, condemned bool
-	// start is the start count this process reported, or 0. earlierStart is the last count reported
-	// before the restart.
-	start, earlierStart uint64
+	// start is the start count this process reported, or 0. peerStart is the same, but stays 0 while the
+	// process has only probed its own address. earlierStart is the last peerStart before the restart.
+	start, peerStart, earlierStart uint64
 	// agreed is the index of the last configuration that a process on this disk has applied.
 	agreed uint64
 
@@ -152,12 +152,15 @@ func (i *Checker) checkFormation(n *raftNode, founders *memberList) {
 	}
 }
 
-func (i *Checker) checkIntroduction(n *raftNode, intro *lockstepv1.Introduction) {
+func (i *Checker) checkIntroduction(n *raftNode, recipient string, intro *lockstepv1.Introduction) {
 	if n.start == 0 {
 		i.checkLogAtStart(n)
 	}
 	i.require(oldCopiesStayOut, !n.condemned, "%s started on a disk that is marked as stale", n.name)
 	n.start = intro.GetStart()
+	if recipient != n.name { // only other nodes record the count, so a start that reaches none is not counted
+		n.peerStart = n.start
+	}
 	says := diskRecord{Disk: intro.GetDisk(), Cluster: cmp.Or(intro.GetClusterId(), n.identity.Cluster), Start: n.start}
 	i.require(identityIsDurable, says == n.identity, "%s identified itself as %v, but its disk has %v", n.name, says, n.identity)
 	i.require(identityIsDurable, n.start > n.earlierStart,

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/group/raftwire"
 )
@@ -150,6 +151,36 @@ func TestEntryOfAnUnnoticedLeaderMayBeCopied(t *testing.T) {
 	watchLog(c.Checker, "n2", disk)
 	c.store("n3", entry(2, 3, "b"))
 	assert.Empty(t, c.Report().Findings)
+}
+
+func TestStartCountMustExceedTheOneSentToPeers(t *testing.T) {
+	for name, c := range map[string]struct {
+		// recipients holds the node that each successive process of n1 sends the same start count to.
+		recipients []string
+		isValid    bool
+	}{
+		"itself twice":             {[]string{"n1", "n1"}, true},
+		"itself, then a peer":      {[]string{"n1", "n2"}, true},
+		"a peer twice":             {[]string{"n2", "n2"}, false},
+		"a peer, then only itself": {[]string{"n2", "n1"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			checker := New()
+			for _, recipient := range c.recipients {
+				watchLog(checker, "n1", raft.NewInmemStore())
+				stream := nodeStream{checker: checker, node: checker.raft.nodes["n1"]}
+				stream.node.identity.Start, stream.end.PeerIdentity.Node = 1, recipient
+				stream.introduction(&lockstepv1.Introduction{Disk: "n1", Start: 1}, true /* own */)
+			}
+			findings := checker.Report().Findings
+			if c.isValid {
+				assert.Empty(t, findings)
+				return
+			}
+			require.Len(t, findings, 1)
+			assert.Contains(t, findings[0].Says, "IdentityIsDurable: n1 reported start count 1")
+		})
+	}
 }
 
 // A log whose configuration contains an unknown node belongs to another cluster.

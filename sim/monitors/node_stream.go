@@ -58,7 +58,7 @@ func (s *nodeStream) introduction(intro *lockstepv1.Introduction, own bool) {
 	switch {
 	case intro.GetDisk() == "":
 	case own:
-		s.checker.checkIntroduction(s.node, intro)
+		s.checker.checkIntroduction(s.node, s.end.PeerIdentity.Node, intro)
 		s.checker.checkDial(s.node, s.end)
 		s.checker.checkSentDiskRecord(s.node, s.end.PeerIdentity.Node, intro.GetMemory())
 	default:
