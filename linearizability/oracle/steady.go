@@ -123,7 +123,9 @@ func (s *steadiness) entry(l history.Line, e history.Entry) {
 	s.began = cmp.Or(s.began, e.Index)
 	// After a long election, the first entries applied may come from a deposed leader.
 	s.resumed = cmp.Or(s.resumed, l.At)
-	if l.At >= s.resumed+takingOver && s.supported(l.At) {
+	// An entry that commits after a later election does not show that its leader lasted until now.
+	isInherited := e.Term < s.members.Term
+	if !isInherited && l.At >= s.resumed+takingOver && s.supported(l.At) {
 		s.secure = l.Seq
 	}
 }

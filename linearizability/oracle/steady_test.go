@@ -30,6 +30,8 @@ func TestSteadyCatches(t *testing.T) {
 	at := func(index uint64) history.Event { return history.Entry{Index: index} }
 	applied := func(index uint64) history.Event { return history.Applied{Node: "n2", Index: index} }
 	entry, wait := history.Entry{}, history.Call{}
+	// An entry from term 1 commits after the leader of term 2 has been elected.
+	reelected, inherited := history.Members{Term: 2, Voters: threeVoters.Voters}, history.Entry{Term: 1}
 	asked, failed := history.Transfer{From: "n1", To: "n2"}, history.Transfer{From: "n1", To: "n2", Over: true, Error: "no"}
 	// n1 starts as the leader. The events are recorded three seconds apart, and then n2 becomes the leader.
 	for name, c := range map[string]struct {
@@ -48,6 +50,8 @@ func TestSteadyCatches(t *testing.T) {
 		"a connection that may be dead":   {events{joined("n1", "n2"), entry, entry, crash("n3")}, 0},
 		"a bad disk of the leader":        {events{history.Impairment{Name: "n1"}, entry, entry}, 0},
 		"an old entry after an election":  {events{crash("n1"), start("n1"), wait, wait, entry}, 0},
+		"an entry of a deposed leader":    {events{crash("n1"), start("n1"), entry, reelected, inherited}, 0},
+		"a stable leader's last entry":    {events{reelected, inherited}, 1},
 		"a node that missed the election": {events{cut("n3", "n1"), start("n1"), leads("n1"), entry, entry, joined("n3", "n1")}, 0},
 		"a slow snapshot":                 {events{crash("n3"), history.Impairment{Name: "n2", What: history.SlowSnapshot, Over: true}}, 1},
 		"a transfer":                      {events{asked}, 0},
