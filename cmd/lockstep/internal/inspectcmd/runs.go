@@ -100,7 +100,7 @@ The job keeps one record, its floor, which prevents the deleted times from runni
 		if err != nil {
 			return err
 		}
-		if pruned == (once.Pruned{}) {
+		if pruned == (once.Pruned{}) && !options.Floor {
 			out.Notef("%s has no run history; to list the jobs below it, run: lockstep runs %s", path, prose.ShellArg(path, "PATH"))
 		}
 		if pruned.Running > 0 {
