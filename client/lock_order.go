@@ -65,22 +65,22 @@ func (l turnList) search(t *turn) (index int, found bool) {
 	return slices.BinarySearchFunc(l, t, func(a, b *turn) int { return cmp.Compare(a.number, b.number) })
 }
 
-func (l turnList) with(t *turn) turnList {
+func (l turnList) withTurn(t *turn) turnList {
 	if i, found := l.search(t); !found {
 		return slices.Insert(l, i, t)
 	}
 	return l
 }
 
-func (l turnList) without(t *turn) turnList {
+func (l turnList) withoutTurn(t *turn) turnList {
 	if i, found := l.search(t); found {
 		return slices.Delete(l, i, i+1)
 	}
 	return l
 }
 
-// blocks reports whether t must wait for an earlier call.
-func (l *line) blocks(t *turn) bool {
+// isBlocking reports whether t must wait for an earlier call.
+func (l *line) isBlocking(t *turn) bool {
 	conflicting := l.turns
 	if t.isShared {
 		conflicting = l.writers
@@ -95,9 +95,9 @@ func (t *turn) insertLocked() {
 			l = new(line)
 			t.order.lines[path] = l
 		}
-		l.turns = l.turns.with(t)
+		l.turns = l.turns.withTurn(t)
 		if !t.isShared {
-			l.writers = l.writers.with(t)
+			l.writers = l.writers.withTurn(t)
 		}
 	}
 }
@@ -133,12 +133,12 @@ func (t *turn) removeLocked() {
 		if l == nil {
 			continue
 		}
-		l.turns, l.writers = l.turns.without(t), l.writers.without(t)
+		l.turns, l.writers = l.turns.withoutTurn(t), l.writers.withoutTurn(t)
 		if len(l.turns) == 0 {
 			delete(t.order.lines, path)
 		}
 		for _, next := range l.turns {
-			if l.blocks(next) {
+			if l.isBlocking(next) {
 				break
 			}
 			select {
@@ -158,7 +158,7 @@ func (t *turn) blockedBy() (_ line, blocked bool) {
 	t.order.mu.Lock()
 	defer t.order.mu.Unlock()
 	for _, path := range t.paths {
-		if l := t.order.lines[path]; l != nil && l.blocks(t) {
+		if l := t.order.lines[path]; l != nil && l.isBlocking(t) {
 			if t.wake == nil {
 				t.wake = make(chan struct{}, 1)
 			}
