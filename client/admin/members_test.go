@@ -45,6 +45,9 @@ func TestConcurrentMembershipChangesSucceed(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		leader := c.Node(c.Leader())
 		operator, _ := c.Connect(t)
+		// Let the client move to the leader first. A change that is in flight during the move has an
+		// unknown outcome, so the client must not resend it after a conflict.
+		<-c.Clocks().Mono.After(time.Second)
 		var adding sync.WaitGroup
 		for i := range 3 {
 			adding.Go(func() {
