@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -108,12 +109,7 @@ func (r *Checker) Confirm(urgent bool, done Done) {
 	r.arrived++
 	r.waiting = append(r.waiting, request{number: r.arrived, since: r.clock.Now(), done: done})
 	r.urgent = r.urgent || urgent
-	var fire []func()
-	if r.urgent && len(r.running) == 0 {
-		fire = r.beginLocked()
-	} else {
-		r.scheduleLocked()
-	}
+	fire := r.advanceLocked()
 	r.mu.Unlock()
 	call(fire)
 }
@@ -198,6 +194,9 @@ func (r *Checker) beginLocked() []func() {
 	if r.with.Term() != r.term {
 		return r.closeLocked()
 	}
+	if len(r.running) > 0 {
+		testprobe.Reached(testprobe.ConfirmAskedAgain)
+	}
 	r.nonce++
 	voters := r.with.Voters()
 	next := &round{
@@ -257,15 +256,45 @@ func (r *Checker) serveLocked(through, readIndex uint64) []func() {
 	if len(r.waiting) == 0 {
 		r.waiting = nil
 	}
-	if r.urgent && len(r.running) == 0 && len(r.waiting) > 0 {
-		return append(fire, r.beginLocked()...)
-	}
-	r.scheduleLocked()
-	return fire
+	return append(fire, r.advanceLocked()...)
 }
 
-// scheduleLocked sets the timer for the next event: starting a round after Config.Linger, retrying a
-// round after Config.RetryInterval, or timing out the oldest request.
+// advanceLocked starts a round if one is due, and sets the timer.
+func (r *Checker) advanceLocked() []func() {
+	if len(r.waiting) > 0 && !r.clock.Now().Before(r.nextRoundLocked()) {
+		return r.beginLocked()
+	}
+	r.scheduleLocked()
+	return nil
+}
+
+// Rounds overlap, so that a request takes one round trip. They start minSpacing apart, or the age of
+// the oldest round divided by roundsPerRoundTrip if that is longer, which limits their number.
+const (
+	minSpacing         = time.Millisecond
+	roundsPerRoundTrip = 16
+)
+
+// nextRoundLocked returns when the next round is due. A request must be waiting.
+func (r *Checker) nextRoundLocked() time.Time {
+	linger := r.cfg.Linger
+	if r.urgent {
+		linger = 0
+	}
+	first := r.waiting[0]
+	if len(r.running) == 0 {
+		return first.since.Add(linger)
+	}
+	oldest, newest := r.running[0], r.running[len(r.running)-1]
+	gap := r.cfg.RetryInterval
+	if newest.through < r.arrived {
+		uncovered := r.waiting[max(newest.through+1, first.number)-first.number] // the numbers are consecutive
+		gap = min(gap, max(minSpacing, newest.began.Sub(oldest.began)/roundsPerRoundTrip, uncovered.since.Add(linger).Sub(newest.began)))
+	}
+	return newest.began.Add(gap)
+}
+
+// scheduleLocked sets the timer for the next event: starting a round, or timing out the oldest request.
 func (r *Checker) scheduleLocked() {
 	if r.timer != nil {
 		r.timer.Stop()
@@ -275,12 +304,7 @@ func (r *Checker) scheduleLocked() {
 		return
 	}
 	now := r.clock.Now()
-	wait := r.waiting[0].since.Add(r.cfg.Timeout).Sub(now)
-	if len(r.running) == 0 {
-		wait = min(wait, r.waiting[0].since.Add(r.cfg.Linger).Sub(now))
-	} else {
-		wait = min(wait, r.running[len(r.running)-1].began.Add(r.cfg.RetryInterval).Sub(now))
-	}
+	wait := min(r.waiting[0].since.Add(r.cfg.Timeout).Sub(now), r.nextRoundLocked().Sub(now))
 	r.timer = r.clock.AfterFunc(max(wait, 0), r.tick)
 }
 
@@ -309,16 +333,9 @@ func (r *Checker) tickLocked() []func() {
 		r.waiting, r.running = nil, nil
 		return fire
 	}
-	begin := len(r.running) == 0 && now.Sub(r.waiting[0].since) >= r.cfg.Linger ||
-		len(r.running) > 0 && now.Sub(r.running[len(r.running)-1].began) >= r.cfg.RetryInterval
-	if begin && len(r.running) > 0 {
-		testprobe.Reached(testprobe.ConfirmAskedAgain)
-	}
-	if begin {
-		return append(fire, r.beginLocked()...)
-	}
-	r.scheduleLocked()
-	return fire
+	// Discard the rounds whose requests have all timed out.
+	r.running = slices.DeleteFunc(r.running, func(old *round) bool { return old.through < r.waiting[0].number })
+	return append(fire, r.advanceLocked()...)
 }
 
 func rejections(waiting []request, err error) []func() {
