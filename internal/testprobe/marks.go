@@ -71,6 +71,7 @@ const (
 	ConfirmHeardOfAnotherTerm
 	ProposeMoreThanAnEntryTakes
 	ProposeLostInFlight
+	ProposeEntriesOverlapped
 	ProposeOverInTheQueue
 	ProposeQueueFull
 	ProposeNobodyWaits
@@ -150,6 +151,8 @@ const (
 	DiskSnapshotLeftUnfinished
 	RaftLogDeletedAtTheStart
 	RaftAppendTrimmed
+	RaftAppendsMerged
+	RaftVoteAwaited
 	RaftSnapshotNotNeeded
 	RaftSnapshotAgain
 	RaftRequestTooLate
@@ -248,6 +251,7 @@ var markNames = [lastMark]string{
 	ConfirmAskedAgain:              "quorum: a leader began another round because the last one was still open",
 	ConfirmHeardOfAnotherTerm:      "quorum: a voter in another term answered a leader",
 	ProposeMoreThanAnEntryTakes:    "propose: more commands were queued than fit into one entry",
+	ProposeEntriesOverlapped:       "propose: an entry was proposed while another was in flight",
 	ProposeLostInFlight:            "propose: the leadership ended before the outcome of an entry was known",
 	ProposeOverInTheQueue:          "propose: the leadership ended while commands were queued",
 	ProposeQueueFull:               "propose: a command was rejected because the queue was full",
@@ -326,6 +330,8 @@ var markNames = [lastMark]string{
 	DiskSegmentNotMade:           "disk: the next segment could not be created",
 	DiskSnapshotLeftUnfinished:   "disk: a starting node deleted an unfinished snapshot",
 	RaftLogDeletedAtTheStart:     "raftwire: a starting node deleted a log that did not continue the newest snapshot",
+	RaftAppendsMerged:            "raftwire: a follower merged appends that were waiting for Raft",
+	RaftVoteAwaited:              "raftwire: a candidate kept waiting for a voter that was busy with its disk",
 	RaftAppendTrimmed:            "raftwire: a node received entries that its newest snapshot covers",
 	RaftSnapshotNotNeeded:        "raftwire: a node received a snapshot that contained nothing new",
 	RaftSnapshotAgain:            "raftwire: a node received the same snapshot again",

@@ -114,15 +114,23 @@ func (i *Checker) valueStored(n *raftNode, key string, sealed []byte) {
 	case keyTerm:
 		term := binary.BigEndian.Uint64(value)
 		i.require(termNeverGoesBack, term >= n.term, "%s stored term %d after term %d", n.name, term, n.term)
-		n.term = term
-		n.entered[term] = termStart{n.end(), n.members()}
+		n.enterTerm(term)
 	case keyVote:
-		i.voteStored(n, ballot{binary.BigEndian.Uint64(value), string(value[number:])})
+		vote := ballot{binary.BigEndian.Uint64(value), string(value[number:])}
+		if vote.term > n.term { // a vote also stores its term
+			n.enterTerm(vote.term)
+		}
+		i.voteStored(n, vote)
 	case keyIdentity:
 		i.identityStored(n, value)
 	case keyMemories:
 		i.memoriesStored(n, value)
 	}
+}
+
+func (n *raftNode) enterTerm(term uint64) {
+	n.term = term
+	n.entered[term] = termStart{n.end(), n.members()}
 }
 
 // checkNoWrite checks that the node has no log write in flight (raftwire rules E5 and E6).

@@ -42,7 +42,7 @@ func (s *nodeStream) message(payload []byte, fromOpener bool) {
 		s.welcomed = true
 		s.welcome(payload)
 	case s.hello.GetKind() != lockstepv1.Hello_KIND_PEER:
-	case len(payload) > 0 && payload[0] == 0: // padding
+	case len(payload) > 0 && payload[0] == 0: // padding, or a voter that is still writing
 	case s.end.Purpose == transport.PurposeHeartbeat:
 		if s.end.Opener && !fromOpener {
 			s.peerReply(payload)

@@ -94,7 +94,7 @@ type watchedStable struct {
 
 func (s watchedStable) Set(key, value []byte) error {
 	defer s.timeCall()()
-	if string(key) == keyTerm {
+	if string(key) == keyTerm || string(key) == keyVote {
 		s.locked(func() { s.checker.checkNoWrite(s.node, "enters a later term") })
 	}
 	if err := s.StableStore.Set(key, value); err != nil {

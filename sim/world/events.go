@@ -67,7 +67,7 @@ func (s eventStable) Set(key, value []byte) error {
 	if process := n.current(); string(key) == "CurrentTerm" && process != nil && len(process.Members()) == 0 {
 		n.world.nemesis.Happened(fault.EventJoining, n.name)
 	}
-	if string(key) == "CurrentTerm" && n.raftStatus().State == raftwire.Candidate {
+	if string(key) == "lockstep.vote" && n.raftStatus().State == raftwire.Candidate {
 		n.world.nemesis.Happened(fault.EventCampaigning, n.name)
 	}
 	err := s.StableStore.Set(key, value)

@@ -73,6 +73,10 @@ func (p *pool) roundTrip(s *callStream, c call, encode func([]byte) []byte, resp
 		return err
 	}
 	answer, err := read(s.out, deadline)
+	for err == nil && c.class == classControl && isPendingVote(answer) {
+		p.t.dispatcher.election.awaitPendingVote()
+		answer, err = read(s.out, p.t.after(c.timeout))
+	}
 	if err == nil && peers.IsPadding(answer) {
 		answer, err = s.out.Read()
 	}

@@ -96,8 +96,7 @@ func (r *Raft) MembersSettled() <-chan struct{} { return r.settled }
 
 // agree records that the configuration at index is committed.
 func (r *Raft) agree(index uint64) {
-	r.stable.mu.Lock()
-	defer r.stable.mu.Unlock()
+	defer r.stable.lock()()
 	if index > r.log.changes.agreed.Load() {
 		r.stable.save(keyAgreed, binary.BigEndian.AppendUint64(nil, index))
 		r.log.changes.agreed.Store(index)

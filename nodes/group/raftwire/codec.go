@@ -24,7 +24,7 @@ import (
 //	failure      length, text
 //
 // Entries are contiguous: the index of the first one is prevIndex+1. A message does not name its
-// sender, because the stream belongs to a known node.
+// sender, because the stream belongs to a known node. Any number of pendingVote frames may precede a voteReply.
 type message byte
 
 const (

@@ -23,7 +23,7 @@ import (
 )
 
 // BenchmarkCommit runs three nodes with real disks (in TMPDIR) that communicate over QUIC on
-// loopback. It commits one entry at a time, as the proposer does, and for comparison several at a
+// loopback. It commits one entry at a time, as the proposer does there, and for comparison several at a
 // time.
 func BenchmarkCommit(b *testing.B) {
 	leader := startReal(b)

@@ -15,7 +15,8 @@ type Config struct {
 	// HeartbeatTimeout is how long a follower waits without a leader before it starts an election.
 	// The leader sends heartbeats about four times as often.
 	HeartbeatTimeout time.Duration
-	// ElectionTimeout is how long a candidate waits for votes. It is at least HeartbeatTimeout.
+	// ElectionTimeout is how long a candidate waits for votes, not counting the time to write them to
+	// disk. It is at least HeartbeatTimeout.
 	ElectionTimeout time.Duration
 	// LeaderLease is how long a leader without a quorum stays leader. It is at most
 	// HeartbeatTimeout. Safety does not depend on it.
@@ -25,7 +26,8 @@ type Config struct {
 	CommitTimeout time.Duration
 	// MaxAppendEntries is the maximum number of entries in one request, 1 to 1024.
 	MaxAppendEntries int
-	// MaxEntry is the maximum entry size in bytes. MaxAppendEntries entries of this size must fit in one frame.
+	// MaxEntry is the maximum entry size in bytes. MaxAppendEntries entries of this size, or 32 if that
+	// is fewer, must fit in one frame.
 	MaxEntry int
 	// SnapshotThreshold is the number of new log entries that triggers a snapshot. SnapshotInterval is
 	// how often the node checks whether the threshold has been reached.
@@ -35,7 +37,7 @@ type Config struct {
 	// followers can catch up from the log. It must be at least 1.
 	TrailingLogs uint64
 	// CallTimeout applies to votes and heartbeats, AppendTimeout to appends, and ChunkTimeout to each
-	// snapshot chunk.
+	// snapshot chunk. The timeout of a vote restarts while the voter reports that it is waiting for its disk.
 	CallTimeout, AppendTimeout, ChunkTimeout time.Duration
 	// RestoreTimeout is how long a follower may take to restore a received snapshot.
 	RestoreTimeout time.Duration
@@ -59,7 +61,7 @@ func DefaultConfig() Config {
 		ElectionTimeout:   750 * time.Millisecond,
 		LeaderLease:       750 * time.Millisecond,
 		CommitTimeout:     25 * time.Millisecond,
-		MaxAppendEntries:  32,
+		MaxAppendEntries:  maxEntries,
 		MaxEntry:          1 << 20,
 		SnapshotThreshold: 16384,
 		SnapshotInterval:  30 * time.Second,
@@ -92,8 +94,9 @@ func (c Config) Validate() error {
 	reject(c.MaxAppendEntries < 1 || c.MaxAppendEntries > maxEntries,
 		"MaxAppendEntries %d is outside the range 1..%d", c.MaxAppendEntries, maxEntries)
 	reject(c.MaxEntry < 1, "MaxEntry %d must be at least 1", c.MaxEntry)
-	reject(c.MaxAppendEntries*(c.MaxEntry+entryOverhead)+entryOverhead > transport.MaxFrame,
-		"MaxAppendEntries %d times MaxEntry %d does not fit into a frame of %d bytes", c.MaxAppendEntries, c.MaxEntry, transport.MaxFrame)
+	entries := min(c.MaxAppendEntries, raftAppendEntries)
+	reject(entries*(c.MaxEntry+entryOverhead)+entryOverhead > transport.MaxFrame,
+		"%d entries of MaxEntry %d do not fit into a frame of %d bytes", entries, c.MaxEntry, transport.MaxFrame)
 	reject(c.SnapshotThreshold < 1, "SnapshotThreshold must be at least 1")
 	reject(c.SnapshotInterval < minTimeout, "SnapshotInterval %v must be at least %v", c.SnapshotInterval, minTimeout)
 	reject(c.TrailingLogs < 1, "TrailingLogs must be at least 1, to retain the snapshot's last entry")

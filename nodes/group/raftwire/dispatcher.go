@@ -27,7 +27,8 @@ type dispatcher struct {
 	clock     clockwork.Clock
 	timeouts  queueTimeouts
 
-	voters voters
+	voters   voters
+	election *electionTimer
 	// announce, if not nil, is called for each append before it is queued for Raft.
 	announce func(*raft.AppendEntriesRequest)
 	// pulse is the channel returned by Raft.Pulse.
@@ -47,7 +48,7 @@ type dispatcher struct {
 // Otherwise a node blocked on a write or a snapshot would accumulate abandoned requests and process
 // them all when it resumed.
 type queueTimeouts struct {
-	call, appends, install time.Duration
+	call, vote, appends, install time.Duration
 	// disk is how long a heartbeat waits for a write to the log; see handHeartbeat.
 	disk time.Duration
 }
@@ -55,6 +56,9 @@ type queueTimeouts struct {
 func (p queueTimeouts) of(request any) time.Duration {
 	if a, ok := request.(*raft.AppendEntriesRequest); ok && !isHeartbeat(a) {
 		return p.appends
+	}
+	if _, isVote := request.(*raft.RequestVoteRequest); isVote {
+		return p.vote
 	}
 	return p.call
 }
@@ -94,13 +98,17 @@ func (g *dispatcher) pass(ctx context.Context, request any, responses chan raft.
 		g.voters.admit(request)
 	}
 	response, err := hand(ctx, until, raft.RPC{Command: request, RespChan: responses}, responses)
-	if isAppend && err == nil {
-		if r, ok := response.Response.(*raft.AppendEntriesResponse); ok && r.Success {
+	switch r := response.Response.(type) {
+	case *raft.AppendEntriesResponse:
+		g.skipConflicts(a, r)
+		if r.Success {
 			g.repeats.progress(proven)
 			if proven == 0 { // the request was a heartbeat
 				wake(g.pulse)
 			}
 		}
+	case *raft.RequestPreVoteResponse:
+		r.Granted = r.Granted && !g.election.isInProgress()
 	}
 	return response, err
 }

@@ -33,7 +33,8 @@ func gateOf(t *testing.T, h *halts, first uint64, terms []uint64, newest positio
 	return &dispatcher{
 		consumer: make(chan raft.RPC), log: logOf(t, h, disk, first, terms...),
 		snapshots: snapshots, stable: stable, guard: g,
-		clock: g.clock, timeouts: queueTimeouts{call: time.Minute, appends: time.Hour, install: time.Hour}, repeats: repeats{bound: 3},
+		clock: g.clock, repeats: repeats{bound: 3},
+		timeouts: queueTimeouts{call: time.Minute, vote: time.Minute, appends: time.Hour, install: time.Hour},
 	}
 }
 

@@ -1,6 +1,7 @@
 package raftwire
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -29,16 +30,49 @@ func (t *Transport) handler(serve func(context.Context, *peers.Inbound) error) p
 	}
 }
 
-// serveRaft serves the requests of a stream, one at a time.
+// serveRaft serves the requests of a stream in order. It keeps reading while Raft is busy, so that the
+// appends that arrive during one sync share the next.
 func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
-	node := []byte(in.Hello.GetFromNode())
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	queue := make(chan queuedRequest, 1)
+	go func() { cancel(t.readRequests(ctx, in, queue)) }()
 	// Reuse these across requests to avoid allocating for each append.
 	responses := make(chan raft.RPCResponse, 1)
 	var frame []byte
 	for {
+		var next queuedRequest
+		select {
+		case next = <-queue:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		stopReports := t.reportPendingVote(in.Stream, next.request)
+		response, err := t.dispatcher.pass(ctx, next.request, responses)
+		stopReports()
+		if err != nil {
+			return context.Cause(ctx) // nil if the request was too late, which is routine
+		}
+		frame = endFrame(encodeReply(beginFrame(frame[:0]), response))
+		if next.isPadded {
+			frame = pad(frame)
+		}
+		if next.frames > 1 {
+			frame = bytes.Repeat(frame, next.frames)
+		}
+		if err := write(in.Stream, frame, t.after(t.cfg.CallTimeout)); err != nil {
+			return err
+		}
+	}
+}
+
+// readRequests sends the stream's requests to queue until the stream fails or ctx is canceled.
+func (t *Transport) readRequests(ctx context.Context, in *peers.Inbound, queue chan queuedRequest) error {
+	node := []byte(in.Hello.GetFromNode())
+	for {
 		received, err := in.Frames.Read()
-		padded := err == nil && peers.IsPadding(received)
-		if padded {
+		isPadded := err == nil && peers.IsPadding(received)
+		if isPadded {
 			received, err = in.Frames.Read()
 		}
 		if err != nil {
@@ -48,14 +82,9 @@ func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
 		if err == nil {
 			err = t.possible(in.Hello.GetFromNode(), termOf(request))
 		}
-		if err != nil {
-			return err
+		if err == nil {
+			err = enqueueRequest(ctx, queue, queuedRequest{request: request, isPadded: isPadded, frames: 1, bytes: len(received)})
 		}
-		response, err := t.dispatcher.pass(ctx, request, responses)
-		if err != nil {
-			return nil //nolint:nilerr // the sender gave up, which is routine
-		}
-		frame, err = t.respond(in.Stream, frame[:0], response, padded)
 		if err != nil {
 			return err
 		}
@@ -87,21 +116,13 @@ func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) error {
 	if drained {
 		t.counts.drained.Add(1)
 	}
-	if _, err := t.respond(in.Stream, nil, response, false /* padded */); err != nil {
+	if err := write(in.Stream, endFrame(encodeReply(beginFrame(nil), response)), t.after(t.cfg.CallTimeout)); err != nil {
 		return err
 	}
 	// Resetting the stream now could discard the response. The sender resets it after reading the response.
 	in.Stream.SetReadDeadline(t.after(t.cfg.CallTimeout))
 	in.Frames.Read()
 	return nil
-}
-
-func (t *Transport) respond(stream transport.Stream, frame []byte, response raft.RPCResponse, padded bool) ([]byte, error) {
-	frame = endFrame(encodeReply(beginFrame(frame), response))
-	if padded {
-		frame = pad(frame)
-	}
-	return frame, write(stream, frame, t.after(t.cfg.CallTimeout))
 }
 
 // ended logs why a peer's stream was closed, unless the reason is routine.

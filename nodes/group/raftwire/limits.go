@@ -7,6 +7,14 @@ const (
 	minTimeout = 5 * time.Millisecond
 	// maxEntries is the hard limit for the number of entries in one request.
 	maxEntries = 1024
+	// raftAppendEntries is the most entries that Raft itself puts into a request, whatever their size.
+	// fillAppend adds more until the request has filledAppendBytes.
+	raftAppendEntries = 32
+	filledAppendBytes = 1 << 20
+	// mergedAppendBytes is the size at which a follower stops merging queued appends.
+	mergedAppendBytes = 4 << 20
+	// conflictSkip is how many entries a leader skips when its log conflicts with a follower's.
+	conflictSkip = 64
 	// entryOverhead is an upper bound on the per-entry encoding overhead, in bytes.
 	entryOverhead = 64
 	// chunkSize is the size of a snapshot chunk on the wire.
@@ -17,8 +25,9 @@ const (
 	maxFailure = 512
 	// maxIdleStreams is the maximum number of idle streams per node and class.
 	maxIdleStreams = 2
-	// pipelineDepth is the maximum number of in-flight appends per node.
-	pipelineDepth = 64
+	// pipelineDepth is the maximum number of in-flight appends per node. It covers the entries that a
+	// busy leader writes during a slow follower's sync. Flow control limits their total size.
+	pipelineDepth = 1024
 	// connectWait is how long an append waits for a node to reconnect. Failing fast would slow down
 	// recovery, because Raft backs off for up to ten seconds after repeated failures.
 	connectWait = 30 * time.Second

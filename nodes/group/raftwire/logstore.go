@@ -97,6 +97,9 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 
 // term returns the term of the entry at index, or false if the log does not have that entry.
 func (s *logStore) term(index uint64) (uint64, bool) {
+	if last := s.cache.lastPosition(); last.index == index && index != 0 {
+		return last.term, true // LastTerm is called with locks held, and must not wait for a stalled disk
+	}
 	var e raft.Log
 	if err := s.GetLog(index, &e); err != nil {
 		return 0, false

@@ -65,6 +65,7 @@ const dropPause = time.Millisecond
 // an error, Raft logs the member without locking it (hashicorp/raft v1.8.0, replication.go:521), and a
 // disk ID change may be writing to it.
 func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.t.fillAppend(request)
 	f := &appendFuture{start: p.t.clock.Now(), request: counted(request), response: response, done: make(chan struct{})}
 	if p.t.hasLeft(request.Term) {
 		p.t.clock.Sleep(dropPause)

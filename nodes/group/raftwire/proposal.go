@@ -48,6 +48,23 @@ func (r *Raft) Propose(data []byte, note ...byte) *Proposal {
 	return p
 }
 
+// minNetworkWait is the shortest wait for followers that is worth the cost of smaller batches.
+const minNetworkWait = time.Millisecond
+
+// IsWaitingForNetwork reports whether all pending proposals are on the local disk but not yet committed,
+// and commits spend more time waiting for followers than for that disk. Otherwise, proposing another
+// entry now would only move it from one queue to another, and split the batch that is building up.
+func (r *Raft) IsWaitingForNetwork() bool {
+	writeTime, isWriting := r.log.times.latest()
+	if isWriting {
+		return false
+	}
+	age := r.pending.longestWait(r.deps.Clocks.Mono.Now())
+	r.pending.mu.Lock()
+	defer r.pending.mu.Unlock()
+	return r.CommitIndex()+uint64(len(r.pending.all)) <= r.LastIndex() && max(age, r.pending.lastLatency) >= 2*writeTime+minNetworkWait
+}
+
 // endWith makes future return when ended is closed. If Raft shuts down just as an entry commits, it never
 // resolves the future. Futures have a shutdown channel for this case, but Raft only sets it on internal ones.
 func endWith(future raft.Future, ended chan struct{}) {
@@ -64,7 +81,7 @@ func (r *Raft) await(p *Proposal, future raft.ApplyFuture) {
 		return // no response means that the process is halting in Apply
 	}
 	r.transfers.note(errors.Is(err, raft.ErrLeadershipTransferInProgress))
-	r.pending.remove(p)
+	r.pending.remove(p, r.deps.Clocks.Mono.Now())
 	if err != nil {
 		p.settle(nil, 0, 0, proposalError(err))
 		return
@@ -121,6 +138,8 @@ type pending struct {
 	closed bool
 	// all maps each proposal to the time it was submitted.
 	all map[*Proposal]time.Time
+	// lastLatency is how long the last completed proposal took.
+	lastLatency time.Duration
 	// ended is closed when Raft has stopped.
 	ended chan struct{}
 }
@@ -138,9 +157,10 @@ func (p *pending) add(one *Proposal, now time.Time) bool {
 	return true
 }
 
-func (p *pending) remove(one *Proposal) {
+func (p *pending) remove(one *Proposal, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.lastLatency = now.Sub(p.all[one])
 	delete(p.all, one)
 }
 

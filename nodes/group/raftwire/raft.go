@@ -61,7 +61,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.stable.beforeTerm = r.log.syncBeforeFollowing
+	r.stable.beforeTerm, r.stable.plannedVote = r.log.syncBeforeFollowing, r.plannedVote
 	r.snapshots, err = openSnapshots(deps.Stores.Snapshots, g)
 	if err != nil {
 		return nil, err
@@ -82,8 +82,11 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		clock:    deps.Clocks.Mono,
 		announce: r.announce,
 		pulse:    make(chan struct{}, 1),
-		timeouts: queueTimeouts{call: cfg.CallTimeout, appends: cfg.AppendTimeout, install: cfg.RestoreTimeout, disk: cfg.LeaderLease / 4},
-		repeats:  repeats{bound: cfg.MaxInstalls},
+		election: &electionTimer{cfg: cfg, clock: deps.Clocks.Mono, stable: r.stable},
+		timeouts: queueTimeouts{
+			call: cfg.CallTimeout, vote: cfg.maxVoteWait(), appends: cfg.AppendTimeout, install: cfg.RestoreTimeout, disk: cfg.LeaderLease / 8,
+		},
+		repeats: repeats{bound: cfg.MaxInstalls},
 	})
 	r.transport.onHeartbeat = r.sampleCommits
 	r.raft, err = raft.NewRaft(cfg.raft(deps), r.fsm, r.log, r.stable, r.snapshots, r.transport)
@@ -93,6 +96,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	}
 	r.log.changes.running.Store(r.raft)
 	r.transport.dispatcher.voters.raft.Store(r.raft)
+	r.transport.dispatcher.election.raft.Store(r.raft)
 	r.observe()
 	go r.snapshotWhenDue()
 	return r, nil
@@ -115,7 +119,7 @@ func (c Config) raft(deps Deps) *raft.Config {
 		ElectionTimeout:    c.ElectionTimeout,
 		LeaderLeaseTimeout: c.LeaderLease,
 		CommitTimeout:      c.CommitTimeout,
-		MaxAppendEntries:   c.MaxAppendEntries,
+		MaxAppendEntries:   min(c.MaxAppendEntries, raftAppendEntries),
 		SnapshotThreshold:  c.SnapshotThreshold,
 		SnapshotInterval:   c.SnapshotInterval,
 		TrailingLogs:       c.TrailingLogs,
@@ -128,7 +132,9 @@ func (c Config) raft(deps Deps) *raft.Config {
 func (r *Raft) observe() {
 	seen := make(chan raft.Observation, observations)
 	r.raft.RegisterObserver(raft.NewObserver(seen, false /* blocking */, func(o *raft.Observation) bool {
-		switch o.Data.(type) {
+		switch data := o.Data.(type) {
+		case raft.RequestVoteRequest: // the filter runs on the main loop, before Raft handles the request
+			r.stable.voteRequest.Store(&data)
 		case raft.RaftState, raft.LeaderObservation, raft.RequestPreVoteRequest:
 			return true
 		}

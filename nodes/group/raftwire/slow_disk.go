@@ -24,6 +24,8 @@ type writeTimes struct {
 	mu sync.Mutex
 	// began is when the current write started, or zero if no write is in progress.
 	began time.Time
+	// last is the duration of the last finished write.
+	last time.Duration
 	// slow is the duration of the last slow write, and slowAt is when it finished.
 	slow   time.Duration
 	slowAt time.Time
@@ -51,6 +53,7 @@ func (w *writeTimes) end(now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	took := now.Sub(w.began)
+	w.last = took
 	w.average += (min(took, slowWrite) - w.average) / 4
 	w.streak += took
 	if took < streakWrite {
@@ -60,6 +63,13 @@ func (w *writeTimes) end(now time.Time) {
 		w.slow, w.slowAt = took, now
 	}
 	w.began = time.Time{}
+}
+
+// latest returns the duration of the last finished write, and whether another one is in progress.
+func (w *writeTimes) latest() (took time.Duration, isWriting bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.last, !w.began.IsZero()
 }
 
 func (w *writeTimes) slowest(now time.Time, within time.Duration) (took time.Duration) {
@@ -118,7 +128,7 @@ func (r *Raft) state() State {
 	return state
 }
 
-// handHeartbeat is like handOff, but responds on Raft's behalf if Raft is blocked on a log write.
+// handHeartbeat is like handOff, but responds on Raft's behalf if Raft is blocked, usually on the disk.
 // Otherwise slow followers would cause every leader to lose its lease. This is safe because a
 // heartbeat response does not acknowledge any entries.
 func (g *dispatcher) handHeartbeat(
@@ -130,7 +140,7 @@ func (g *dispatcher) handHeartbeat(
 			return response, err
 		}
 	}
-	if term := termOf(rpc.Command); g.inTerm(term) && g.log.times.slowest(g.clock.Now(), 0) > 0 {
+	if term := termOf(rpc.Command); g.inTerm(term) {
 		return heartbeatAck(term), nil
 	}
 	return g.handOff(ctx, until, rpc, responses)

@@ -1,9 +1,10 @@
 package raftwire
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
-	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -16,7 +17,8 @@ const (
 	keyVoteTerm    = "LastVoteTerm"
 	keyVoteFor     = "LastVoteCand"
 	// keyVote stores a vote as a single record: the term (8 bytes, big endian) followed by the
-	// candidate. Raft does not access this key directly.
+	// candidate. Raft does not access this key directly. The current term is the higher of that term
+	// and keyCurrentTerm.
 	keyVote = "lockstep.vote"
 	// ownPrefix is the prefix of keys written by Save.
 	ownPrefix = "lockstep.own."
@@ -25,14 +27,22 @@ const (
 // stableStore wraps the stable store to make votes atomic (rule U2). Raft writes a vote's term and candidate
 // separately. A crash in between would pair the new term with the old candidate, who would then get this node's
 // vote without a log check. stableStore buffers the term and writes both as one record.
+//
+// If Raft enters a term in order to vote in it, stableStore writes that record at once, instead of the
+// term. This halves the syncs in an election (rule U18).
 type stableStore struct {
 	inner raft.StableStore
 	guard *guard
 	// beforeTerm, if not nil, is called before a term is written.
 	beforeTerm func()
-	times      writeTimes
+	// plannedVote, if not nil, returns the candidate to vote for when entering a term, or nil.
+	plannedVote func(term uint64, request *raft.RequestVoteRequest) []byte
+	// voteRequest is the request that Raft is handling, or handled last.
+	voteRequest atomic.Pointer[raft.RequestVoteRequest]
+	times       writeTimes
 
-	mu     sync.Mutex
+	// busy is the lock for writes and the fields below. A channel lets virtual time advance while a test waits for it.
+	busy   chan struct{}
 	term   uint64
 	vote   vote
 	begun  uint64
@@ -42,6 +52,15 @@ type stableStore struct {
 type vote struct {
 	term      uint64
 	candidate []byte
+}
+
+func (v vote) equals(other vote) bool {
+	return v.term == other.term && bytes.Equal(v.candidate, other.candidate)
+}
+
+func (s *stableStore) lock() (unlock func()) {
+	s.busy <- struct{}{}
+	return func() { <-s.busy }
 }
 
 // forgetHalfBootstrap resets the term of a node that stopped during Bootstrap, after it wrote the
@@ -55,7 +74,7 @@ func (s *stableStore) forgetHalfBootstrap() {
 
 // openStable reads the term and the vote.
 func openStable(inner raft.StableStore, g *guard) (*stableStore, error) {
-	s := &stableStore{inner: inner, guard: g}
+	s := &stableStore{inner: inner, guard: g, busy: make(chan struct{}, 1)}
 	term, err := s.load(keyCurrentTerm, 8)
 	if err != nil {
 		return nil, err
@@ -70,6 +89,7 @@ func openStable(inner raft.StableStore, g *guard) (*stableStore, error) {
 	if record != nil {
 		s.vote = vote{term: binary.BigEndian.Uint64(record), candidate: record[8:]}
 	}
+	s.term = max(s.term, s.vote.term)
 	return s, nil
 }
 
@@ -99,8 +119,7 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	if s.beforeTerm != nil && string(key) == keyCurrentTerm {
 		s.beforeTerm()
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lock()()
 	switch string(key) {
 	case keyCurrentTerm:
 		if value < s.term {
@@ -109,8 +128,7 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 		if value == s.term {
 			return nil
 		}
-		s.save(keyCurrentTerm, binary.BigEndian.AppendUint64(nil, value))
-		s.term = value
+		s.saveTerm(value)
 	case keyVoteTerm:
 		s.begun, s.begins = value, true
 	default:
@@ -119,20 +137,41 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	return nil
 }
 
+// saveTerm enters a later term. The caller must hold the lock.
+func (s *stableStore) saveTerm(term uint64) {
+	var candidate []byte
+	if s.plannedVote != nil {
+		candidate = s.plannedVote(term, s.voteRequest.Load())
+	}
+	if len(candidate) > 0 {
+		s.saveVote(vote{term, candidate})
+	} else {
+		s.save(keyCurrentTerm, binary.BigEndian.AppendUint64(nil, term))
+	}
+	s.term = term
+}
+
+// saveVote writes a vote unless it is already stored. The caller must hold the lock.
+func (s *stableStore) saveVote(next vote) {
+	if !s.vote.equals(next) {
+		s.save(keyVote, append(binary.BigEndian.AppendUint64(nil, next.term), next.candidate...))
+		s.vote = next
+	}
+}
+
 // Set writes a vote, using the term buffered by SetUint64.
 func (s *stableStore) Set(key, value []byte) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lock()()
 	if string(key) != keyVoteFor || !s.begins || len(value) == 0 {
 		s.guard.fatal("stable store: out-of-order write to key %q", key)
 	}
 	next := vote{term: s.begun, candidate: append([]byte(nil), value...)}
-	if next.term < s.vote.term || next.term == s.vote.term && string(next.candidate) != string(s.vote.candidate) {
+	if next.term < s.vote.term || next.term == s.vote.term && !next.equals(s.vote) {
 		s.guard.fatal("stable store: vote in term %d for %s conflicts with earlier vote in term %d for %s",
 			next.term, next.candidate, s.vote.term, s.vote.candidate)
 	}
-	s.save(keyVote, append(binary.BigEndian.AppendUint64(nil, next.term), next.candidate...))
-	s.vote, s.begins = next, false
+	s.saveVote(next)
+	s.begins = false
 	return nil
 }
 
@@ -153,19 +192,20 @@ func (r *Raft) Load(key string) ([]byte, error) { return r.stable.load(ownPrefix
 
 // Save durably stores a node-local value in the stable store. Raft does not use these values.
 func (r *Raft) Save(key string, data []byte) {
-	r.stable.mu.Lock()
-	defer r.stable.mu.Unlock()
+	defer r.stable.lock()()
 	r.stable.save(ownPrefix+key, data)
 }
 
 // GetUint64 returns the current term or the term of the last vote, or 0 if it is not set.
 func (s *stableStore) GetUint64(key []byte) (uint64, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lock()()
 	switch string(key) {
 	case keyCurrentTerm:
 		return s.term, nil
 	case keyVoteTerm:
+		if request := s.voteRequest.Load(); request != nil && s.vote.equals(vote{request.Term, request.Addr}) {
+			return 0, nil // Raft would grant this vote as a duplicate, without restarting its heartbeat timer
+		}
 		return s.vote.term, nil
 	}
 	s.guard.fatal("stable store: read of unknown key %q", key)
@@ -174,8 +214,7 @@ func (s *stableStore) GetUint64(key []byte) (uint64, error) {
 
 // Get returns the candidate of the last vote, or nil if the node never voted.
 func (s *stableStore) Get(key []byte) ([]byte, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lock()()
 	if string(key) != keyVoteFor {
 		s.guard.fatal("stable store: read of unknown key %q", key)
 	}

@@ -112,11 +112,11 @@ func TestU8_NoStoreErrorReachesRaft(t *testing.T) {
 		"first index": func(g *guard) { newLogStore(&brokenLog{bounds: fails}, g).FirstIndex() },
 		"last index":  func(g *guard) { newLogStore(&brokenLog{bounds: fails}, g).LastIndex() },
 		"term": func(g *guard) {
-			s := &stableStore{inner: &brokenStable{set: func(string) error { return errDisk }}, guard: g}
+			s := &stableStore{inner: &brokenStable{set: func(string) error { return errDisk }}, guard: g, busy: make(chan struct{}, 1)}
 			s.SetUint64([]byte(keyCurrentTerm), 5)
 		},
 		"vote": func(g *guard) {
-			s := &stableStore{inner: &brokenStable{set: func(string) error { return errDisk }}, guard: g}
+			s := &stableStore{inner: &brokenStable{set: func(string) error { return errDisk }}, guard: g, busy: make(chan struct{}, 1)}
 			s.SetUint64([]byte(keyVoteTerm), 5)
 			s.Set([]byte(keyVoteFor), []byte("n1"))
 		},
@@ -166,7 +166,7 @@ func TestU5_StalledWriteHaltsAfterDeadline(t *testing.T) {
 			newLogStore(&brokenLog{LogStore: memstore.New(), get: stall}, g).GetLog(1, new(raft.Log))
 		},
 		"vote": func(g *guard, stall func() error) {
-			s := &stableStore{inner: &brokenStable{StableStore: memstore.New(), set: func(string) error { return stall() }}, guard: g}
+			s := &stableStore{inner: &brokenStable{StableStore: memstore.New(), set: func(string) error { return stall() }}, guard: g, busy: make(chan struct{}, 1)}
 			s.SetUint64([]byte(keyCurrentTerm), 5)
 		},
 		"snapshot": func(g *guard, stall func() error) {

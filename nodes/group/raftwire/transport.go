@@ -85,6 +85,7 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 func (t *Transport) AppendEntries(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) error {
+	t.fillAppend(request)
 	if t.hasLeft(request.Term) {
 		return errLeftTerm
 	}
@@ -147,6 +148,9 @@ func (t *Transport) RequestPreVote(
 	}
 	err := t.pool.call(call{string(id), classControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodePreVote(dst, request) }, response)
+	if err == nil && response.Granted {
+		t.dispatcher.election.restartTimeout() // Raft may now write its own vote, with the timer running
+	}
 	// Raft searches the error text for certain words and treats a match as a granted pre-vote. Text
 	// from another node must therefore not reach Raft.
 	if remote := (*remoteError)(nil); errors.As(err, &remote) {

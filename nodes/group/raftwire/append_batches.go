@@ -1,0 +1,98 @@
+package raftwire
+
+import (
+	"context"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/testprobe"
+)
+
+// Raft spends a sync on every append, and a lagging follower also spends a round trip. This file makes
+// appends larger, so that a slow or distant follower keeps up with any rate of small entries (rule U19).
+
+// queuedRequest is a request that has been read from a stream but not passed to Raft yet.
+type queuedRequest struct {
+	request  any
+	isPadded bool
+	// frames and bytes describe the frames that were merged into the request. Each frame needs a response.
+	frames, bytes int
+}
+
+// mergeAppend adds next to q if both are appends from the same term and next continues q. The leader
+// could have sent the result itself, and the response to it is accurate for both.
+func (q *queuedRequest) mergeAppend(next queuedRequest) (isMerged bool) {
+	a, isAppend := q.request.(*raft.AppendEntriesRequest)
+	b, isNextAppend := next.request.(*raft.AppendEntriesRequest)
+	if !isAppend || !isNextAppend || q.isPadded || next.isPadded || isHeartbeat(a) || q.bytes >= mergedAppendBytes {
+		return false
+	}
+	end := position{a.PrevLogEntry, a.PrevLogTerm}
+	if n := len(a.Entries); n > 0 {
+		end = position{a.Entries[n-1].Index, a.Entries[n-1].Term}
+	}
+	if b.Term != a.Term || end != (position{b.PrevLogEntry, b.PrevLogTerm}) {
+		return false
+	}
+	testprobe.Reached(testprobe.RaftAppendsMerged)
+	a.Entries = append(a.Entries, b.Entries...)
+	a.LeaderCommitIndex = max(a.LeaderCommitIndex, b.LeaderCommitIndex)
+	q.frames += next.frames
+	q.bytes += next.bytes
+	return true
+}
+
+// enqueueRequest sends next to queue, which must have a capacity of one and no other sender. It merges
+// next into the request that is already waiting there, or else blocks until that one has been taken.
+func enqueueRequest(ctx context.Context, queue chan queuedRequest, next queuedRequest) error {
+	select {
+	case waiting := <-queue:
+		isMerged := waiting.mergeAppend(next)
+		queue <- waiting
+		if isMerged {
+			return nil
+		}
+	default:
+	}
+	select {
+	case queue <- next:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// fillAppend adds entries to a request that Raft has cut off at raftAppendEntries. Raft takes the
+// follower's progress from the request after the call, so it counts the added entries too. The caller
+// must check hasLeft afterward (rule U17).
+func (t *Transport) fillAppend(request *raft.AppendEntriesRequest) {
+	running := t.dispatcher.voters.raft.Load()
+	if running == nil || len(request.Entries) < raftAppendEntries {
+		return
+	}
+	bytes := 0
+	for _, e := range request.Entries {
+		bytes += len(e.Data) + len(e.Extensions)
+	}
+	last := min(running.LastIndex(), request.PrevLogEntry+uint64(t.cfg.MaxAppendEntries))
+	for index := request.PrevLogEntry + uint64(len(request.Entries)) + 1; index <= last && bytes < filledAppendBytes; index++ {
+		e := new(raft.Log)
+		if t.dispatcher.log.GetLog(index, e) != nil {
+			return
+		}
+		request.Entries = append(request.Entries, e)
+		bytes += len(e.Data) + len(e.Extensions)
+	}
+}
+
+// skipConflicts makes the leader go back further after this node has rejected an append. Raft goes
+// back one entry per round trip, and a former leader may have many uncommitted entries. Entries that
+// the node already has are ignored when they arrive again.
+func (g *dispatcher) skipConflicts(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
+	running := g.voters.raft.Load()
+	if running == nil || response.Success || response.LastLog < request.PrevLogEntry {
+		return
+	}
+	committed := max(running.CommitIndex(), g.snapshots.newest().index)
+	response.LastLog = min(response.LastLog, max(committed, request.PrevLogEntry-min(request.PrevLogEntry, conflictSkip)))
+}

@@ -1,0 +1,154 @@
+package raftwire
+
+import (
+	"bytes"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/internal/testprobe"
+	"lockstep/transport"
+)
+
+// A candidate and a voter must each write to disk before a vote counts, which can take longer than the
+// election timeout. The timeout therefore restarts while either of them is writing (rule U18). Unlike a
+// longer timeout, this does not delay the retry of an election that has really failed.
+
+// pendingVote is the payload of a frame that tells a candidate to keep waiting for a vote. It cannot be
+// mistaken for a response, because no message begins with a zero byte.
+var pendingVote = []byte{0}
+
+// pausedTimeout is Raft's election timeout while the timer is paused.
+const pausedTimeout = time.Hour
+
+// electionTimer controls Raft's election timer. It is safe for concurrent use.
+type electionTimer struct {
+	cfg    Config
+	clock  clockwork.Clock
+	stable *stableStore
+	raft   atomic.Pointer[raft.Raft] // nil until Raft runs
+
+	mu       sync.Mutex
+	isPaused bool
+	// lastReport is when a voter last reported a pending vote.
+	lastReport time.Time
+}
+
+// restartTimeout gives a candidate a new election timeout, which starts once it has stored its own vote.
+func (e *electionTimer) restartTimeout() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.isPaused {
+		e.isPaused = true
+		e.setTimeout(pausedTimeout)
+		e.scheduleResume()
+	}
+}
+
+// scheduleResume ends the pause after a delay that lets Raft see it and begin writing its vote.
+func (e *electionTimer) scheduleResume() {
+	e.clock.AfterFunc(e.cfg.ElectionTimeout/32, func() {
+		if _, isWriting := e.stable.times.latest(); isWriting {
+			e.scheduleResume()
+			return
+		}
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.isPaused = false
+		e.setTimeout(e.cfg.ElectionTimeout)
+	})
+}
+
+// setTimeout changes Raft's election timeout. A candidate only applies the change to its running timer
+// when the heartbeat timeout decreases, so setTimeout raises that by a nanosecond and lowers it again.
+func (e *electionTimer) setTimeout(timeout time.Duration) {
+	running := e.raft.Load()
+	if running == nil {
+		return
+	}
+	reload := func(extra time.Duration) {
+		cfg := running.ReloadableConfig()
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout = e.cfg.HeartbeatTimeout+extra, max(timeout, e.cfg.ElectionTimeout)+extra
+		_ = running.ReloadConfig(cfg) // valid because e.cfg is
+	}
+	reload(0)
+	if running.State() == raft.Candidate {
+		reload(time.Nanosecond)
+		reload(0)
+	}
+}
+
+// awaitPendingVote keeps the election open for a voter that is still waiting for its disk.
+func (e *electionTimer) awaitPendingVote() {
+	testprobe.Reached(testprobe.RaftVoteAwaited)
+	e.mu.Lock()
+	e.lastReport = e.clock.Now()
+	e.mu.Unlock()
+	e.restartTimeout()
+}
+
+// isInProgress reports whether this node has just been busy with a slow election, as the candidate or as a
+// voter. It then rejects pre-votes, because the nodes that timed out meanwhile would depose the winner.
+func (e *electionTimer) isInProgress() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	now := e.clock.Now()
+	return now.Sub(e.lastReport) < e.cfg.ElectionTimeout || e.stable.times.slowest(now, e.cfg.ElectionTimeout) >= slowWrite
+}
+
+func isPendingVote(payload []byte) bool { return bytes.Equal(payload, pendingVote) }
+
+// maxVoteWait returns how long a voter keeps a candidate waiting.
+func (c Config) maxVoteWait() time.Duration { return max(c.WriteDeadline/2, c.CallTimeout) }
+
+// reportPendingVote sends pendingVote frames until stop is called, if request is a vote request. It
+// gives up on a stalled disk, which must not delay an election among the other nodes.
+func (t *Transport) reportPendingVote(stream transport.Stream, request any) (stop func()) {
+	if _, isVote := request.(*raft.RequestVoteRequest); !isVote {
+		return func() {}
+	}
+	stopping, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		ticker := t.clock.NewTicker(t.cfg.ElectionTimeout / 4)
+		defer ticker.Stop()
+		deadline := t.after(t.cfg.maxVoteWait())
+		for {
+			select {
+			case <-stopping:
+				return
+			case <-ticker.Chan():
+			}
+			now := t.clock.Now()
+			isStalled := now.After(deadline) || t.dispatcher.log.times.slowest(now, 0) > t.cfg.maxVoteWait()/2
+			if isStalled || write(stream, transport.AppendFrame(nil, pendingVote), t.after(t.cfg.CallTimeout)) != nil {
+				return
+			}
+		}
+	}()
+	return func() {
+		close(stopping)
+		<-stopped
+	}
+}
+
+// plannedVote returns the candidate that Raft is about to vote for in a term that it is entering, or nil.
+// It runs on Raft's main loop, so the log cannot change concurrently.
+func (r *Raft) plannedVote(term uint64, request *raft.RequestVoteRequest) []byte {
+	running := r.log.changes.running.Load()
+	switch {
+	case running == nil:
+		return nil
+	case running.State() == raft.Candidate: // any other reason to enter a term makes the node a follower first
+		return []byte(r.cfg.Node)
+	case request == nil || request.Term != term:
+		return nil
+	case (position{request.LastLogIndex, request.LastLogTerm}).before(position{r.LastIndex(), r.LastTerm()}):
+		return nil
+	default:
+		return request.Addr
+	}
+}
