@@ -51,6 +51,8 @@ var All = [...]Limit{
 	{Package: "nodes/inspect/attempts", Name: "maxPaths", Min: 1, Max: 3, Type: "int64"},
 	{Package: "nodes/audit", Name: "chunkItems", Min: 1, Max: 4},
 	{Package: "nodes/group/expiry", Name: "silencesPerSecond", Min: 1, Max: 8},
+	{Package: "nodes/group/propose", Name: "maxEntriesInFlight", Min: 2, Max: 4},
+	{Package: "nodes/group/raftwire", Name: "raftAppendEntries", Min: 1, Max: 4},
 	{Package: "nodes/group/raftwire", Name: "chunkSize", Min: 32, Max: 1024},
 	{Package: "nodes/group/raftwire", Name: "maxIdleStreams", Min: 1, Max: 1},
 	{Package: "nodes/group/raftwire", Name: "pipelineDepth", Min: 1, Max: 4},

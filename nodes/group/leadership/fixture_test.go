@@ -61,6 +61,8 @@ func (s *fakeRaft) CommitIndex() uint64            { return 0 }
 func (s *fakeRaft) Ask(string, uint64, uint64)     {}
 func (s *fakeRaft) Voters() []string               { return s.voters }
 
+func (*fakeRaft) IsWaitingForNetwork() bool { return false }
+
 func (s *fakeRaft) Propose(data []byte, _ ...byte) *raftwire.Proposal {
 	p, settle := raftwire.NewProposal()
 	s.mu.Lock()

@@ -2,6 +2,7 @@ package propose_test
 
 import (
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jonboulle/clockwork"
@@ -17,7 +18,11 @@ import (
 type log struct {
 	entries chan *entry
 	index   uint64
+	// isDistant is returned by IsWaitingForNetwork.
+	isDistant atomic.Bool
 }
+
+func (l *log) IsWaitingForNetwork() bool { return l.isDistant.Load() }
 
 type entry struct {
 	engine.Entry

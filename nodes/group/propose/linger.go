@@ -12,7 +12,7 @@ import (
 const burst, burstFactor = 32, 3
 
 // Responding records the current queue length, so that commands that are already queued are not mistaken for
-// follow-up requests. It must be called after the in-flight entry is applied and before any responses are sent.
+// follow-up requests. It must be called after each entry is applied and before its responses are sent.
 func (p *Proposer) Responding() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

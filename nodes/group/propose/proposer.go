@@ -53,6 +53,8 @@ func (c Config) Validate() error {
 // Raft is the subset of Raft that a Proposer uses.
 type Raft interface {
 	Propose(data []byte, note ...byte) *raftwire.Proposal
+	// IsWaitingForNetwork reports whether another entry would commit sooner by overlapping with those in flight.
+	IsWaitingForNetwork() bool
 }
 
 // Caller identifies the sender of a command.
@@ -128,8 +130,13 @@ type pending struct {
 	own     bool
 }
 
-// Proposer batches commands and keeps one entry in flight at a time. Every entry requires an fsync on
-// each node, and a second entry would just wait in Raft's main loop until the first was synced.
+func (w *pending) changesACL() bool {
+	_, is := w.command.(*engine.SetACL)
+	return is
+}
+
+// Proposer batches commands into log entries. One goroutine stamps, proposes and completes the entries,
+// so all three happen in log order. It is safe for concurrent use.
 type Proposer struct {
 	cfg     Config
 	raft    Raft
@@ -154,6 +161,8 @@ type Proposer struct {
 	encoded []byte // scratch buffer for encoding entries; only used by run
 	stats   Stats
 	clock   clockwork.Clock
+	// inFlight holds the entries that have not completed, in log order. It is only used by run.
+	inFlight []*entry
 }
 
 // New starts a Proposer for the given term. clock must be monotonic.
@@ -241,82 +250,6 @@ func (p *Proposer) Stats() Stats {
 	return p.stats
 }
 
-// entry is a batch that has been proposed to Raft and has not completed yet.
-type entry struct {
-	batch       []pending
-	proposal    *raftwire.Proposal
-	lastRequest uint64
-	closed      time.Time
-}
-
-// run is the proposer's loop. It reports the results of the entry in flight, and then proposes the
-// next one, which includes the requests that clients send in response.
-func (p *Proposer) run() {
-	var buffer []engine.Command
-	for {
-		next, ok := p.take()
-		if !ok {
-			return
-		}
-		for flying := p.propose(next, &buffer); flying != nil; {
-			response, index, err := flying.proposal.Wait()
-			var following *entry
-			took, wanted := p.clock.Since(flying.closed), 0
-			if err == nil {
-				wanted = p.lingerTarget(awaited(flying.batch, response.(*replica.Applied), took))
-				p.settle(flying, index)
-			}
-			p.complete(flying, response, err)
-			if err == nil {
-				p.linger(wanted, took)
-				if batch := p.grab(); batch != nil {
-					following = p.propose(batch, &buffer)
-				}
-			}
-			flying = following
-		}
-	}
-}
-
-// take blocks until a batch is available. It returns false if the proposer is closed.
-func (p *Proposer) take() ([]pending, bool) {
-	for {
-		if batch := p.grab(); batch != nil {
-			return batch, true
-		}
-		if !p.await() {
-			for _, w := range p.drain() {
-				testprobe.Reached(testprobe.ProposeOverInTheQueue)
-				w.done.Failed(ErrOver)
-			}
-			return nil, false
-		}
-	}
-}
-
-// await blocks until a batch may be ready. It returns false if the proposer is closed.
-func (p *Proposer) await() bool {
-	p.mu.Lock()
-	queued := len(p.queue) > 0
-	p.mu.Unlock()
-	var due <-chan time.Time
-	if queued {
-		timer := p.clock.NewTimer(exhaustedDelay - p.clock.Since(p.last))
-		defer timer.Stop()
-		due = timer.Chan()
-	}
-	select {
-	case <-p.arrived:
-	case <-due:
-		p.mu.Lock()
-		p.urgent = true
-		p.mu.Unlock()
-	case <-p.ended:
-		return false
-	}
-	return true
-}
-
 // grab dequeues the next batch, failing any commands that were canceled or whose credentials were revoked.
 // It returns nil if none remain.
 func (p *Proposer) grab() []pending {
@@ -347,7 +280,7 @@ func (p *Proposer) grab() []pending {
 // applied before the next batch is checked, so no command follows the revocation of its credentials in the log.
 func (p *Proposer) splitAfterACLChange(batch []pending) []pending {
 	for i := 1; i < len(batch); i++ {
-		if _, changesACL := batch[i-1].command.(*engine.SetACL); changesACL {
+		if batch[i-1].changesACL() {
 			p.requeue(batch[i:])
 			clear(batch[i:])
 			return batch[:i]
@@ -416,11 +349,14 @@ func (p *Proposer) drain() []pending {
 }
 
 // propose stamps a batch with the log time and submits it to Raft. The timestamp is taken after the
-// last command has arrived. It returns nil if leadership was lost.
-func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
+// last command has arrived. If leadership was lost, the commands fail instead.
+func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) {
 	if !p.tracker.Valid() {
 		fail(batch, ErrOver)
-		return nil
+		return
+	}
+	if len(p.inFlight) > 0 {
+		testprobe.Reached(testprobe.ProposeEntriesOverlapped)
 	}
 	closed := p.clock.Now()
 	p.last = closed
@@ -440,7 +376,8 @@ func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
 	}
 	clear(commands)
 	*buffer = commands
-	return &entry{batch: batch, proposal: p.raft.Propose(data, origins(batch)...), lastRequest: lastRequest, closed: closed}
+	proposal := p.raft.Propose(data, origins(batch)...)
+	p.inFlight = append(p.inFlight, &entry{batch: batch, bytes: len(data), proposal: proposal, lastRequest: lastRequest, closed: closed})
 }
 
 // origins encodes where privileged commands, new sessions and lease operations came from. The command

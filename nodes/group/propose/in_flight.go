@@ -1,0 +1,145 @@
+package propose
+
+import (
+	"slices"
+	"time"
+
+	"lockstep/engine"
+	"lockstep/internal/testprobe"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/replica"
+)
+
+// Every entry costs a sync on each node, so commands are batched while the leader waits for its own
+// disk or CPU. While it only waits for the network, entries overlap, and a write takes one round trip
+// (Ongaro, Consensus: Bridging Theory and Practice, section 10.2.2).
+
+const (
+	// maxEntriesInFlight and maxBatchesInFlight limit the entries in flight, the latter in multiples of
+	// Config.BatchBytes. Other commands stay in the queue, where they can be canceled or overtaken by an expiry.
+	maxEntriesInFlight = 64
+	maxBatchesInFlight = 4
+	// Overlapping entries are spread over the round trip, so that a burst does not use up the limit. They
+	// are minSpacing apart, or the age of the oldest one divided by entriesPerRoundTrip if that is longer.
+	minSpacing          = time.Millisecond
+	entriesPerRoundTrip = 32
+)
+
+// entry is a batch that has been proposed to Raft and has not completed yet.
+type entry struct {
+	batch       []pending
+	bytes       int
+	proposal    *raftwire.Proposal
+	lastRequest uint64
+	closed      time.Time
+}
+
+// run is the proposer's loop. After Close, it completes the entries in flight and fails the queued commands.
+func (p *Proposer) run() {
+	var buffer []engine.Command
+	for isOpen := true; isOpen; isOpen = p.awaitWork() {
+		for p.canPropose() {
+			batch := p.grab()
+			if batch == nil {
+				break
+			}
+			p.propose(batch, &buffer)
+		}
+	}
+	for len(p.inFlight) > 0 {
+		p.completeOldest()
+	}
+	for _, w := range p.drain() {
+		testprobe.Reached(testprobe.ProposeOverInTheQueue)
+		w.done.Failed(ErrOver)
+	}
+}
+
+// canPropose reports whether another entry may be proposed now.
+func (p *Proposer) canPropose() bool {
+	return len(p.inFlight) == 0 || p.hasCapacity() && p.clock.Since(p.last) >= p.entrySpacing() && p.raft.IsWaitingForNetwork()
+}
+
+// hasCapacity reports whether the entries in flight allow another one. No entry overlaps with an ACL
+// change, because the credentials of later commands must be checked against it.
+func (p *Proposer) hasCapacity() bool {
+	bytes := 0
+	for _, e := range p.inFlight {
+		if e.batch[len(e.batch)-1].changesACL() {
+			return false
+		}
+		bytes += e.bytes
+	}
+	return len(p.inFlight) < maxEntriesInFlight && bytes < maxBatchesInFlight*p.cfg.BatchBytes
+}
+
+// entrySpacing returns the minimum time between overlapping entries. An entry must be in flight.
+func (p *Proposer) entrySpacing() time.Duration {
+	return max(minSpacing, p.last.Sub(p.inFlight[0].closed)/entriesPerRoundTrip)
+}
+
+// awaitWork blocks until a batch may be ready, or completes the oldest entry if its outcome is known
+// first. It returns false if the proposer is closed.
+func (p *Proposer) awaitWork() bool {
+	var done <-chan struct{}
+	if len(p.inFlight) > 0 {
+		done = p.inFlight[0].proposal.Done()
+	}
+	var due <-chan time.Time
+	if delay, isScheduled := p.nextAttempt(); isScheduled {
+		timer := p.clock.NewTimer(delay)
+		defer timer.Stop()
+		due = timer.Chan()
+	}
+	select {
+	case <-done:
+		p.completeOldest()
+	case <-p.arrived:
+	case <-due:
+		p.mu.Lock()
+		p.urgent = true
+		p.mu.Unlock()
+	case <-p.ended:
+		return false
+	}
+	return true
+}
+
+// nextAttempt returns how long to wait before trying again to propose the queued commands. It returns
+// false if only a new command or a completed entry can allow another proposal.
+func (p *Proposer) nextAttempt() (delay time.Duration, isScheduled bool) {
+	p.mu.Lock()
+	hasCommands := len(p.queue)+len(p.own) > 0
+	isUrgent := p.urgent || len(p.own) > 0
+	p.mu.Unlock()
+	elapsed := p.clock.Since(p.last)
+	switch {
+	case !hasCommands || !p.hasCapacity():
+		return 0, false
+	case !isUrgent:
+		return exhaustedDelay - elapsed, true
+	case len(p.inFlight) == 0:
+		return 0, true
+	case elapsed < p.entrySpacing():
+		return p.entrySpacing() - elapsed, true
+	default: // poll less often the longer the disk takes
+		return max(minSpacing, elapsed/8), true
+	}
+}
+
+// completeOldest waits for the oldest entry in flight and reports its results. If it was the only one,
+// the next entry waits for the requests that clients send in response.
+func (p *Proposer) completeOldest() {
+	e := p.inFlight[0]
+	p.inFlight = slices.Delete(p.inFlight, 0, 1)
+	response, index, err := e.proposal.Wait()
+	took, wanted := p.clock.Since(e.closed), 0
+	if err == nil {
+		if len(p.inFlight) == 0 {
+			wanted = p.lingerTarget(awaited(e.batch, response.(*replica.Applied), took))
+		}
+		p.settle(e, index)
+	}
+	p.complete(e, response, err)
+	p.linger(wanted, took)
+}
