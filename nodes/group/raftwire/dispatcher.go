@@ -95,6 +95,9 @@ func (g *dispatcher) pass(ctx context.Context, request any, responses chan raft.
 		if response := g.abstains(request); response != nil {
 			return raft.RPCResponse{Response: response}, nil
 		}
+		if preVote, isPreVote := request.(*raft.RequestPreVoteRequest); isPreVote && g.election.winsTie(preVote) {
+			return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{Term: preVote.Term}}, nil
+		}
 		g.voters.admit(request)
 	}
 	response, err := hand(ctx, until, raft.RPC{Command: request, RespChan: responses}, responses)

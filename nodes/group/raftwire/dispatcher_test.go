@@ -33,7 +33,7 @@ func gateOf(t *testing.T, h *halts, first uint64, terms []uint64, newest positio
 	return &dispatcher{
 		consumer: make(chan raft.RPC), log: logOf(t, h, disk, first, terms...),
 		snapshots: snapshots, stable: stable, guard: g,
-		clock: g.clock, repeats: repeats{bound: 3},
+		clock: g.clock, repeats: repeats{bound: 3}, election: &electionTimer{clock: g.clock, stable: stable},
 		timeouts: queueTimeouts{call: time.Minute, vote: time.Minute, appends: time.Hour, install: time.Hour},
 	}
 }

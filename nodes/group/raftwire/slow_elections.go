@@ -35,6 +35,35 @@ type electionTimer struct {
 	isPaused bool
 	// lastReport is when a voter last reported a pending vote.
 	lastReport time.Time
+	// preVotes holds the pre-vote request that is in flight to each node.
+	preVotes map[string]*raft.RequestPreVoteRequest
+}
+
+// trackPreVote records that a pre-vote request to node is in flight, until done is called.
+func (e *electionTimer) trackPreVote(node string, request *raft.RequestPreVoteRequest) (done func()) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.preVotes == nil {
+		e.preVotes = map[string]*raft.RequestPreVoteRequest{}
+	}
+	e.preVotes[node] = request
+	return func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if e.preVotes[node] == request {
+			delete(e.preVotes, node)
+		}
+	}
+}
+
+// winsTie reports whether an incoming pre-vote request has crossed an equal one from this node, and this
+// node has the lower ID. If both were granted, the two nodes would split the vote after a slow write each.
+func (e *electionTimer) winsTie(other *raft.RequestPreVoteRequest) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	own := e.preVotes[string(other.ID)]
+	return own != nil && e.cfg.Node < string(other.ID) &&
+		own.Term == other.Term && own.LastLogTerm == other.LastLogTerm && own.LastLogIndex == other.LastLogIndex
 }
 
 // restartTimeout gives a candidate a new election timeout, which starts once it has stored its own vote.
@@ -46,6 +75,13 @@ func (e *electionTimer) restartTimeout() {
 		e.setTimeout(pausedTimeout)
 		e.scheduleResume()
 	}
+}
+
+// pauseForOwnVote is called before Raft sees a granted pre-vote, which may make it write its own vote.
+// Raft handles ready events in random order, so it is given a moment to apply the pause first.
+func (e *electionTimer) pauseForOwnVote() {
+	e.restartTimeout()
+	e.clock.Sleep(e.cfg.ElectionTimeout / 512)
 }
 
 // scheduleResume ends the pause after a delay that lets Raft see it and begin writing its vote.

@@ -146,10 +146,11 @@ func (t *Transport) RequestPreVote(
 		*response = *answer
 		return nil
 	}
+	defer t.dispatcher.election.trackPreVote(string(id), request)()
 	err := t.pool.call(call{string(id), classControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodePreVote(dst, request) }, response)
 	if err == nil && response.Granted {
-		t.dispatcher.election.restartTimeout() // Raft may now write its own vote, with the timer running
+		t.dispatcher.election.pauseForOwnVote()
 	}
 	// Raft searches the error text for certain words and treats a match as a granted pre-vote. Text
 	// from another node must therefore not reach Raft.

@@ -1,0 +1,55 @@
+package raftwire
+
+import (
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/group/raftwire/memstore"
+)
+
+func TestU19_OnlyConsecutiveAppendsAreMerged(t *testing.T) {
+	queued := func(term uint64, previous position, commit uint64, terms ...uint64) queuedRequest {
+		return queuedRequest{frames: 1, bytes: 10, request: &raft.AppendEntriesRequest{
+			Term: term, PrevLogEntry: previous.index, PrevLogTerm: previous.term,
+			LeaderCommitIndex: commit, Entries: entries(previous.index+1, terms...),
+		}}
+	}
+	first := func() queuedRequest { return queued(5, position{10, 4}, 9, 4, 5) }
+	for name, next := range map[string]queuedRequest{
+		"gap":                 queued(5, position{13, 5}, 9, 5),
+		"overlap":             queued(5, position{11, 4}, 9, 5),
+		"other previous term": queued(5, position{12, 4}, 9, 5),
+		"other leader":        queued(6, position{12, 5}, 9, 6),
+		"heartbeat":           queued(5, position{}, 0),
+		"vote":                {request: &raft.RequestVoteRequest{Term: 5}},
+	} {
+		q := first()
+		assert.False(t, q.mergeAppend(next), name)
+		assert.Equal(t, first(), q, name)
+	}
+
+	q := first()
+	require.True(t, q.mergeAppend(queued(5, position{12, 5}, 11)))
+	require.True(t, q.mergeAppend(queued(5, position{12, 5}, 12, 5)))
+	assert.Equal(t, queued(5, position{10, 4}, 12, 4, 5, 5).request, q.request)
+	assert.Equal(t, 3, q.frames)
+
+	q.bytes = mergedAppendBytes
+	assert.False(t, q.mergeAppend(queued(5, position{13, 5}, 12, 5)), "the request is full")
+}
+
+func TestLastTermNeedsNoDiskRead(t *testing.T) {
+	disk := &counting{Store: memstore.New()}
+	log := logOf(t, newHalts(), disk, 1, 3)
+	require.NoError(t, log.StoreLog(&raft.Log{Index: 2, Term: 4, Data: make([]byte, maxCachedEntry+1)}))
+	term, _ := log.term(2)
+	assert.Equal(t, uint64(4), term)
+	assert.Zero(t, disk.reads)
+
+	require.NoError(t, log.DeleteRange(2, 2))
+	_, isFound := log.term(2)
+	assert.False(t, isFound)
+}
