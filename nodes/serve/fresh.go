@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jonboulle/clockwork"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/testprobe"
 )
@@ -144,11 +146,17 @@ func tooStale(detail string) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_TOO_STALE, Detail: detail + "; allow more staleness or try another node"}
 }
 
-// proofs batches ReadIndex requests. Callers that arrive during a round share the next one.
+// proofSpacing is the delay before a ReadIndex round for each round that is still running.
+const proofSpacing = 2 * time.Millisecond
+
+// proofs batches ReadIndex requests. Callers that arrive during a round share the next one, which
+// starts when a round ends, or overlaps with the others if they take longer than proofSpacing.
 type proofs struct {
 	mu      sync.Mutex
-	running bool
-	next    *proof
+	running int
+	// next is the round that has not started yet, or nil. timer starts it.
+	next  *proof
+	timer clockwork.Timer
 }
 
 type proof struct {
@@ -166,30 +174,41 @@ func (s *Server) prove() (problem string) {
 // startProof is like prove, but does not wait.
 func (s *Server) startProof() *proof {
 	s.proofs.mu.Lock()
-	if s.proofs.next == nil {
-		s.proofs.next = &proof{done: make(chan struct{})}
+	defer s.proofs.mu.Unlock()
+	if s.proofs.next != nil {
+		return s.proofs.next
 	}
-	p, first := s.proofs.next, !s.proofs.running
-	s.proofs.running = true
-	s.proofs.mu.Unlock()
-	if first {
-		go s.runProofs()
+	p := &proof{done: make(chan struct{})}
+	if s.proofs.running == 0 {
+		s.runProofLocked(p)
+		return p
 	}
+	s.proofs.next = p
+	s.proofs.timer = s.clocks.Mono.AfterFunc(time.Duration(s.proofs.running)*proofSpacing, func() {
+		s.proofs.mu.Lock()
+		defer s.proofs.mu.Unlock()
+		if s.proofs.next == p {
+			s.runProofLocked(p)
+		}
+	})
 	return p
 }
 
-func (s *Server) runProofs() {
-	for {
-		s.proofs.mu.Lock()
-		p := s.proofs.next
-		s.proofs.next, s.proofs.running = nil, p != nil
-		s.proofs.mu.Unlock()
-		if p == nil {
-			return
-		}
+// runProofLocked starts a round in the background. Later callers cannot join it.
+func (s *Server) runProofLocked(p *proof) {
+	s.proofs.next = nil
+	s.proofs.running++
+	go func() {
 		p.problem = s.proveOnce()
 		close(p.done)
-	}
+		s.proofs.mu.Lock()
+		defer s.proofs.mu.Unlock()
+		s.proofs.running--
+		if s.proofs.next != nil {
+			s.proofs.timer.Stop()
+			s.runProofLocked(s.proofs.next)
+		}
+	}()
 }
 
 // proveOnce asks the leader for its read index and waits until this node's state has reached it.
