@@ -3,6 +3,7 @@ package quorum_test
 import (
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -234,4 +235,40 @@ func TestReadsLeaveRoomForHeartbeats(t *testing.T) {
 		rounds.Confirm(false, heartbeats.done)
 	}
 	require.Len(t, heartbeats.errs, 1)
+}
+
+func TestRoundsOverlap(t *testing.T) {
+	for name, c := range map[string]struct {
+		isUrgent bool
+		delay    time.Duration
+	}{"read": {true, time.Millisecond}, "heartbeat": {false, quorum.DefaultConfig().Linger}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e, rounds, clock := setUp("n1", "n2", "n3")
+				var first, second responses
+				rounds.Confirm(true, first.done)
+				rounds.Confirm(c.isUrgent, second.done)
+				e.commit = 50
+				clock.Advance(c.delay)
+				synctest.Wait()
+				require.Equal(t, 4, e.count(), "the second round starts without waiting for the first")
+				rounds.Response("n2", 7, e.asked[0].nonce)
+				assert.Empty(t, second.served)
+				rounds.Response("n2", 7, e.asked[2].nonce)
+				assert.Equal(t, []uint64{50}, second.served)
+			})
+		})
+	}
+}
+
+func TestUnresponsiveVotersGetFewRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, rounds, clock := setUp("n1", "n2")
+		for range 700 {
+			rounds.Confirm(true, func(uint64, error) {})
+			clock.Advance(time.Millisecond)
+			synctest.Wait()
+		}
+		assert.Less(t, e.count(), 100)
+	})
 }

@@ -1,0 +1,221 @@
+package nodes_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
+	"lockstep/nodes/nodestest"
+	"lockstep/transport"
+)
+
+// slowStable is a stable store that takes two syncs per write, as bbolt does.
+type slowStable struct{ slowLog }
+
+func (s slowStable) Set(key, value []byte) error {
+	pass(2 * time.Duration(s.takes.Load()))
+	return s.Store.Set(key, value)
+}
+
+// slowCluster has slow disks and distant nodes. Clients are near every node.
+type slowCluster struct {
+	*nodestest.Cluster
+	// roles lists the first leader, followed by the other nodes.
+	roles  []string
+	client transport.Network
+	leases atomic.Int64
+}
+
+// inSlowCluster runs f on a cluster with one node for each sync time. The leader gets the first one.
+func inSlowCluster(t *testing.T, roundTrip time.Duration, syncs []time.Duration, f func(*testing.T, *slowCluster)) {
+	t.Helper()
+	takes := map[string]*atomic.Int64{}
+	cfg := nodestest.Config{Nodes: len(syncs), Stores: func(name string) raftwire.Stores {
+		takes[name] = new(atomic.Int64)
+		disk := slowLog{memstore.New(), takes[name]}
+		return raftwire.Stores{Log: disk, Stable: slowStable{disk}, Snapshots: disk.Store}
+	}}
+	inCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
+		c := &slowCluster{Cluster: cluster}
+		c.Leader()
+		pass(3 * time.Second)
+		c.roles = append([]string{c.Leader()}, c.Followers()...)
+		eachLink(c.roles, c.roles, func(from, to string) {
+			c.Net().SetLatency(from, to, roundTrip/2)
+		})
+		c.client, _ = c.Client("someone")
+		for i, name := range c.roles {
+			takes[name].Store(int64(syncs[i]))
+		}
+		f(t, c)
+		for _, d := range takes {
+			d.Store(0)
+		}
+		pass(5 * time.Second) // let the writes finish
+	})
+}
+
+// acquireLease makes one attempt to commit a write.
+func (c *slowCluster) acquireLease(caller *nodestest.Caller) (isGranted bool) {
+	path := fmt.Sprintf("/lease/%020d", c.leases.Add(1))
+	response, _ := caller.Call(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{
+		AcquireLease: &lockstepv1.AcquireLease{Secret: []byte(path), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, HoldNs: int64(time.Hour)},
+	}})
+	return response.GetLeased() != nil
+}
+
+func (c *slowCluster) connectTo(t *testing.T, node string) *nodestest.Caller {
+	t.Helper()
+	return nodestest.NewCaller(t, c.Connect(c.client, node))
+}
+
+// startCalls starts a call at every interval without waiting for the previous one. stop returns the latencies.
+func startCalls(interval time.Duration, call func()) (stop func() []time.Duration) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var calls sync.WaitGroup
+	var mu sync.Mutex
+	var latencies []time.Duration
+	calls.Go(func() {
+		for ; ctx.Err() == nil; pass(interval) {
+			calls.Go(func() {
+				began := mono.Now()
+				call()
+				mu.Lock()
+				defer mu.Unlock()
+				latencies = append(latencies, mono.Since(began))
+			})
+		}
+	})
+	return func() []time.Duration {
+		cancel()
+		calls.Wait()
+		return latencies
+	}
+}
+
+func TestRequestsTakeOneRoundTrip(t *testing.T) {
+	for _, roundTrip := range []time.Duration{30 * time.Millisecond, 300 * time.Millisecond} {
+		for name, call := range map[string]func(*testing.T, *slowCluster, *nodestest.Caller){
+			"write": func(t *testing.T, c *slowCluster, leader *nodestest.Caller) { assert.True(t, c.acquireLease(leader)) },
+			"read": func(t *testing.T, _ *slowCluster, leader *nodestest.Caller) {
+				read := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetLock{GetLock: &lockstepv1.GetLock{Path: "/a"}}}
+				assert.Nil(t, leader.Must(read).GetProblem())
+			},
+		} {
+			t.Run(fmt.Sprint(name, "/", roundTrip), func(t *testing.T) {
+				inSlowCluster(t, roundTrip, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+					leader := c.connectTo(t, c.roles[0])
+					stop := startCalls(7*time.Millisecond, func() { call(t, c, leader) })
+					pass(time.Second)
+					assert.Less(t, slices.Max(stop()), roundTrip*11/10)
+				})
+			})
+		}
+	}
+}
+
+// A command waits for the leader's current sync, but not behind another entry that is queued for the disk.
+func TestCommandsAreBatchedWhileTheLeaderSyncs(t *testing.T) {
+	const syncTime, roundTrip = 20 * time.Millisecond, 80 * time.Millisecond
+	inSlowCluster(t, roundTrip, []time.Duration{syncTime, 0, 0}, func(t *testing.T, c *slowCluster) {
+		leader := c.connectTo(t, c.roles[0])
+		require.True(t, c.acquireLease(leader))
+		stop := startCalls(time.Millisecond, func() { c.acquireLease(leader) })
+		pass(time.Second)
+		assert.Less(t, slices.Max(stop()), roundTrip+syncTime*3/2)
+	})
+}
+
+// If entries overlapped here, the clients would split into two groups that each wait for the other's sync.
+func TestEntriesDoNotOverlapIfTheDiskIsSlowerThanTheNetwork(t *testing.T) {
+	const syncTime, roundTrip, clients, writes = 20 * time.Millisecond, 4 * time.Millisecond, 8, 50
+	inSlowCluster(t, roundTrip, []time.Duration{syncTime, syncTime, syncTime}, func(t *testing.T, c *slowCluster) {
+		leader, began := c.connectTo(t, c.roles[0]), mono.Now()
+		var writers sync.WaitGroup
+		for range clients {
+			writers.Go(func() {
+				for range writes {
+					assert.True(t, c.acquireLease(leader))
+				}
+			})
+			pass(5 * time.Millisecond)
+		}
+		writers.Wait()
+		assert.Less(t, mono.Since(began)/writes, syncTime*3/2)
+	})
+}
+
+// Freshness checks at a follower take a round trip to the leader, and another for its quorum check.
+func TestFreshnessChecksOverlap(t *testing.T) {
+	const roundTrip = 200 * time.Millisecond
+	inSlowCluster(t, roundTrip, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+		stop := startCalls(7*time.Millisecond, func() { c.Node(c.roles[1]).Lag() })
+		pass(2 * time.Second)
+		assert.Less(t, slices.Max(stop()), 2*roundTrip*5/4)
+	})
+}
+
+func TestSlowClusterRecovers(t *testing.T) {
+	const ms, s = time.Millisecond, time.Second
+	killLeader := func(c *slowCluster) { c.Isolate(c.roles[0]) }
+	killFollower := func(c *slowCluster) { c.Isolate(c.roles[1]) }
+	pauseLeader := func(c *slowCluster) {
+		c.Net().Pause(c.roles[0])
+		mono.AfterFunc(2*s, func() { c.Net().Resume(c.roles[0]) })
+	}
+	killTwo := func(c *slowCluster) {
+		killLeader(c)
+		killFollower(c)
+	}
+	type syncs = []time.Duration
+	for name, situation := range map[string]struct {
+		syncs     syncs
+		roundTrip time.Duration
+		fail      func(*slowCluster)
+		// outage is the time limit for the next write. It allows for split votes.
+		outage time.Duration
+	}{
+		"slow follower, leader dies":           {syncs{0, 0, 400 * ms}, ms, killLeader, 10 * s},
+		"slow follower, other follower dies":   {syncs{0, 0, 200 * ms}, ms, killFollower, s},
+		"very slow follower, leader dies":      {syncs{0, 0, s}, ms, killLeader, 25 * s},
+		"very slow and distant, leader dies":   {syncs{0, 0, s}, 300 * ms, killLeader, 25 * s},
+		"very slow and distant, follower dies": {syncs{0, 0, s}, 300 * ms, killFollower, 3 * s},
+		"slow followers, leader dies":          {syncs{0, s, s}, 80 * ms, killLeader, 25 * s},
+		"all slow, leader pauses":              {syncs{400 * ms, 400 * ms, 400 * ms}, ms, pauseLeader, 10 * s},
+		"all very slow, leader pauses":         {syncs{s, s, s}, ms, pauseLeader, 25 * s},
+		"all very slow and distant, pause":     {syncs{s, s, s}, 300 * ms, pauseLeader, 25 * s},
+		"all very slow and distant, death":     {syncs{s, s, s}, 300 * ms, killLeader, 25 * s},
+		"distant, leader dies":                 {syncs{0, 0, 0}, 300 * ms, killLeader, 10 * s},
+		"five nodes, one slow, two die":        {syncs{0, 0, 0, 0, s}, 80 * ms, killTwo, 25 * s},
+		"five nodes, three slow, leader dies":  {syncs{0, 0, s, s, s}, 300 * ms, killLeader, 25 * s},
+	} {
+		for _, interval := range []time.Duration{5 * ms, time.Minute} {
+			t.Run(fmt.Sprintf("%s/write every %v", name, interval), func(t *testing.T) {
+				inSlowCluster(t, situation.roundTrip, situation.syncs, func(t *testing.T, c *slowCluster) {
+					term := c.Node(c.roles[0]).Status().GetTerm()
+					leader := c.connectTo(t, c.roles[0])
+					stop := startCalls(interval, func() { c.acquireLease(leader) })
+					pass(4 * s)
+					require.Equal(t, term, c.Node(c.Leader()).Status().GetTerm(), "election without a failure")
+					situation.fail(c)
+					began, survivor := mono.Now(), c.roles[len(c.roles)-1]
+					for !c.acquireLease(c.connectTo(t, survivor)) && mono.Since(began) < time.Minute {
+						pass(50 * ms)
+					}
+					assert.LessOrEqual(t, mono.Since(began), situation.outage)
+					stop()
+				})
+			})
+		}
+	}
+}
