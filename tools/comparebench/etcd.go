@@ -10,6 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
+
+	"lockstep/chaos/process/relay"
 )
 
 // nodeCommand is the argument that makes this program run as an etcd node.
@@ -23,29 +25,37 @@ type etcdCluster struct {
 	// leader is the client URL of the leader. Clients connect to it directly, so that no request is
 	// forwarded.
 	leader string
+	// relay delays the traffic between nodes. It is nil if they connect directly.
+	relay *relay.Relay
 }
 
-func startEtcd(dir string, _ options) (service, error) {
+func startEtcd(s setup) (service, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	const nodes = 3
-	urls, err := freeAddresses("http://", 2*nodes)
+	free, err := freeAddresses(2 * clusterSize)
 	if err != nil {
 		return nil, err
 	}
-	clients, peers := urls[:nodes], urls[nodes:]
-	members := make([]string, nodes)
-	for i, peer := range peers {
-		members[i] = fmt.Sprintf("n%d=%s", i+1, peer)
+	c, peers := &etcdCluster{}, free[clusterSize:]
+	advertised := peers
+	if s.roundTrip > 0 {
+		c.relay, advertised, err = startRelay(s.roundTrip, peers)
+		if err != nil {
+			return nil, err
+		}
 	}
-	c := &etcdCluster{urls: clients}
-	for i := range nodes {
-		name := fmt.Sprintf("n%d", i+1)
-		err := c.start(dir, "etcd-"+name, self, nodeCommand, "--name", name, "--data-dir", filepath.Join(dir, "etcd-"+name),
-			"--listen-client-urls", clients[i], "--advertise-client-urls", clients[i],
-			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
+	var members []string
+	for i := range clusterSize {
+		c.urls = append(c.urls, "http://"+free[i])
+		members = append(members, nodeName(i)+"=http://"+advertised[i])
+	}
+	for i, url := range c.urls {
+		name := nodeName(i)
+		err := c.start(s.dir, "etcd-"+name, self, nodeCommand, "--name", name, "--data-dir", filepath.Join(s.dir, "etcd-"+name),
+			"--listen-client-urls", url, "--advertise-client-urls", url,
+			"--listen-peer-urls", "http://"+peers[i], "--initial-advertise-peer-urls", "http://"+advertised[i],
 			"--initial-cluster", strings.Join(members, ","), "--log-level", "error")
 		if err != nil {
 			c.stop()
@@ -55,13 +65,11 @@ func startEtcd(dir string, _ options) (service, error) {
 	return c, nil
 }
 
-// stop kills the nodes. In a graceful shutdown, the leader would spend seconds trying to transfer
-// leadership to another stopping node.
 func (c *etcdCluster) stop() {
-	for _, cmd := range c.processes {
-		_ = cmd.Process.Kill() // the process may have ended already
+	c.kill()
+	if c.relay != nil {
+		c.relay.Close()
 	}
-	c.processes.stop()
 }
 
 // ready looks up the current leader and returns an error if there is none.

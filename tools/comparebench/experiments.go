@@ -31,17 +31,22 @@ type experiment struct {
 	name     string
 	services []string
 	conduct  func(*bench, context.Context) error
+	// roundTrip is the delay to add between nodes, if any.
+	roundTrip time.Duration
 }
 
 // Most experiments omit Redis because it has no queues or sessions.
 var experiments = []experiment{
-	{rowPairs, []string{lockstepName, etcdName, redisName}, (*bench).pairs},
-	{rowHandOffs, []string{lockstepName, etcdName}, (*bench).handOffs},
-	{rowIdle, []string{lockstepName, etcdName}, (*bench).idleCluster},
-	{rowIdleClients, []string{lockstepName, etcdName}, (*bench).idleClients},
-	{rowConnect, []string{lockstepName, etcdName}, (*bench).connect},
-	{rowOverload, []string{lockstepName}, (*bench).overloaded},
-	{rowPort, []string{leaderName, redisName}, (*bench).ports},
+	{name: rowPairs, services: []string{lockstepName, etcdName, redisName}, conduct: (*bench).pairs},
+	{name: rowHandOffs, services: []string{lockstepName, etcdName}, conduct: (*bench).handOffs},
+	{name: rowIdle, services: []string{lockstepName, etcdName}, conduct: (*bench).idleCluster},
+	{name: rowIdleClients, services: []string{lockstepName, etcdName}, conduct: (*bench).idleClients},
+	{name: rowConnect, services: []string{lockstepName, etcdName}, conduct: (*bench).connect},
+	{name: rowOverload, services: []string{lockstepName}, conduct: (*bench).overloaded},
+	{name: rowPort, services: []string{leaderName, redisName}, conduct: (*bench).ports},
+	roundTripExperiment(2 * time.Millisecond),
+	roundTripExperiment(30 * time.Millisecond),
+	roundTripExperiment(80 * time.Millisecond),
 }
 
 func cells(row string, clients int, columns ...column) (all []cell) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -21,11 +22,22 @@ type lockstepCluster struct {
 	processes
 	data       string
 	handshakes chan struct{}
+	// listenAddresses maps the advertised addresses of nodes behind a relay to their real ones.
+	listenAddresses map[string]string
 }
 
-func startLockstep(dir string, o options) (service, error) {
-	c := &lockstepCluster{data: filepath.Join(dir, "lockstep"), handshakes: make(chan struct{}, maxHandshakes)}
-	return c, c.start(dir, "lockstep", o.lockstepd, "dev", "--data", c.data)
+func newLockstepCluster(dir string) *lockstepCluster {
+	return &lockstepCluster{
+		data: filepath.Join(dir, "lockstep"), handshakes: make(chan struct{}, maxHandshakes), listenAddresses: map[string]string{},
+	}
+}
+
+func startLockstep(s setup) (service, error) {
+	if s.roundTrip > 0 {
+		return startDistantLockstep(s)
+	}
+	c := newLockstepCluster(s.dir)
+	return c, c.start(s.dir, "lockstep", s.lockstepd, "dev", "--data", c.data)
 }
 
 func (c *lockstepCluster) ready(ctx context.Context) error {
@@ -42,6 +54,14 @@ func (c *lockstepCluster) ready(ctx context.Context) error {
 }
 
 func (c *lockstepCluster) dial(ctx context.Context) (connection, error) {
+	opened, err := c.newClient(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return lockstepConnection{opened}, nil
+}
+
+func (c *lockstepCluster) newClient(ctx context.Context) (*client.Client, error) {
 	layout := localcluster.Layout{Root: c.data}
 	plan, err := layout.Plan()
 	if err != nil {
@@ -56,13 +76,24 @@ func (c *lockstepCluster) dial(ctx context.Context) (connection, error) {
 	}
 	release := func() { _ = network.Close() }
 	opened, err := client.New(ctx, client.DefaultConfig(plan.Addresses()...), client.Deps{
-		Network: limitedNetwork{network, c.handshakes}, Clocks: system.Clocks(), Rand: system.Rand(), Closed: release,
+		Network: limitedNetwork{directNetwork{network, c.listenAddresses}, c.handshakes},
+		Clocks:  system.Clocks(), Rand: system.Rand(), Closed: release,
 	})
 	if err != nil {
 		release()
 		return nil, err
 	}
-	return lockstepConnection{opened}, nil
+	return opened, nil
+}
+
+// directNetwork dials the nodes' real addresses instead of a relay's.
+type directNetwork struct {
+	transport.Network
+	listenAddresses map[string]string
+}
+
+func (n directNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	return n.Network.Dial(ctx, cmp.Or(n.listenAddresses[address], address))
 }
 
 // limitedNetwork uses a semaphore to limit the number of concurrent dials.

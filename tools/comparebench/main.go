@@ -28,6 +28,7 @@ type options struct {
 	many              int
 	runs              int
 	duration, warmup  time.Duration
+	roundTripDuration time.Duration
 	json, picture     string
 }
 
@@ -88,6 +89,7 @@ func parse(args []string) (options, error) {
 	f.IntVar(&o.connections, "connections", 4, "number of shared connections")
 	f.IntVar(&o.runs, "runs", 5, "number of runs per measurement")
 	f.DurationVar(&o.duration, "duration", 1500*time.Millisecond, "duration of each load measurement")
+	f.DurationVar(&o.roundTripDuration, "rtt-duration", 5*time.Second, "duration of each load measurement in the rtt rows")
 	f.DurationVar(&o.warmup, "warmup", 300*time.Millisecond, "warmup time before each measurement")
 	f.StringVar(&o.json, "json", "", "write every measurement to this `file`")
 	f.StringVar(&o.picture, "picture", "", "write a throughput and latency chart to this SVG `file`")
@@ -98,7 +100,7 @@ func parse(args []string) (options, error) {
 			return o, fmt.Errorf("invalid --rows %s: expected one or more of %s", *rows, strings.Join(known, ","))
 		}
 	}
-	if o.runs < 1 || o.connections < 1 || o.many < 1 || o.duration <= 0 || o.warmup < 0 {
+	if o.runs < 1 || o.connections < 1 || o.many < 1 || o.duration <= 0 || o.roundTripDuration <= 0 || o.warmup < 0 {
 		return o, errors.New("runs, connections, clients and duration must be positive")
 	}
 	return o, nil

@@ -16,6 +16,7 @@ type report struct {
 	strings.Builder
 	results
 	options
+	hasSummary bool
 }
 
 // markdown formats the results as tables for docs/internals/benchmarks.md.
@@ -25,12 +26,12 @@ func markdown(all results, o options) string {
 	}
 	r := &report{results: all, options: o}
 	fmt.Fprintf(r, "Medians of %d runs on %d cores.\n", o.runs, runtime.NumCPU())
-	r.head("", "Lockstep", "lowest to highest", "compared with")
 	r.ofRedis()
 	r.besideEtcd()
 	r.ofTheBest()
 	r.ofPorts()
 	r.ofPollers()
+	r.addRoundTripTable()
 	if r.has(rowPairs) {
 		r.table("cycles per second", rowPairs, o.clients, compared, pairs)
 		r.table("acquire p50; p99, ms", rowPairs, o.clients, compared, p50, p99)
@@ -101,7 +102,12 @@ func (r *report) beside(what string, peer cell, q quantity) {
 	}
 }
 
+// figure adds a row to the summary table, which is omitted if no experiment has a row in it.
 func (r *report) figure(what string, s series, with string) {
+	if !r.hasSummary {
+		r.head("", "Lockstep", "lowest to highest", "compared with")
+		r.hasSummary = true
+	}
 	r.line(what, number(s.median()), number(slices.Min(s))+" to "+number(slices.Max(s)), with)
 }
 

@@ -19,9 +19,9 @@ type redisPort struct {
 }
 
 // startPort starts a cluster and returns the leader's Redis port.
-func startPort(dir string, o options) (service, error) {
-	p := &redisPort{data: filepath.Join(dir, "lockstep")}
-	return p, p.start(dir, "lockstep", o.lockstepd, "dev", "--data", p.data, "--redis", "127.0.0.1:0")
+func startPort(s setup) (service, error) {
+	p := &redisPort{data: filepath.Join(s.dir, "lockstep")}
+	return p, p.start(s.dir, "lockstep", s.lockstepd, "dev", "--data", p.data, "--redis", "127.0.0.1:0")
 }
 
 func (p *redisPort) ready(ctx context.Context) error {

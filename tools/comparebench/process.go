@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"lockstep/internal/localcluster"
 )
 
 // startTimeout is the maximum time to wait for a cluster's first response.
@@ -43,6 +45,18 @@ func (p *processes) stop() {
 	}
 }
 
+// kill stops the processes at once. In a graceful shutdown, a leader would spend seconds trying to
+// transfer leadership to another stopping node.
+func (p *processes) kill() {
+	for _, cmd := range *p {
+		_ = cmd.Process.Kill() // the process may have ended already
+	}
+	p.stop()
+}
+
+// nodeName returns the name of a cluster's i-th node, counting from zero.
+func nodeName(i int) string { return fmt.Sprintf("n%d", i+1) }
+
 // until calls try repeatedly until it succeeds or startTimeout elapses.
 func until(ctx context.Context, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -60,16 +74,24 @@ func until(ctx context.Context, try func(context.Context) error) error {
 	}
 }
 
-// freeAddresses returns n addresses with unused ports, each starting with prefix.
-func freeAddresses(prefix string, n int) ([]string, error) {
-	addresses := make([]string, n)
-	for i := range addresses {
+// usedAddresses holds every address that freeAddresses has returned. A port still looks free while its
+// server is starting.
+var usedAddresses = map[string]bool{}
+
+// freeAddresses returns n new loopback addresses whose ports are unused for both TCP and UDP.
+func freeAddresses(n int) ([]string, error) {
+	var addresses []string
+	for len(addresses) < n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return nil, err
 		}
-		defer func() { _ = l.Close() }() // keep listening so that no port is returned twice
-		addresses[i] = prefix + l.Addr().String()
+		address := l.Addr().String()
+		_ = l.Close()
+		if !usedAddresses[address] && localcluster.Free(address) {
+			usedAddresses[address] = true
+			addresses = append(addresses, address)
+		}
 	}
 	return addresses, nil
 }

@@ -32,14 +32,14 @@ func findRedis() error {
 	return nil
 }
 
-func startRedis(dir string, _ options) (service, error) {
-	free, err := freeAddresses("", 1)
+func startRedis(with setup) (service, error) {
+	free, err := freeAddresses(1)
 	if err != nil {
 		return nil, err
 	}
 	s := &redisServer{address: free[0]}
 	host, port, _ := net.SplitHostPort(s.address)
-	return s, s.start(dir, "redis", redisProgram, "--bind", host, "--port", port, "--dir", dir,
+	return s, s.start(with.dir, "redis", redisProgram, "--bind", host, "--port", port, "--dir", with.dir,
 		"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--auto-aof-rewrite-percentage", "0")
 }
 

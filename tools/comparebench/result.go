@@ -15,6 +15,8 @@ const (
 	pairs         quantity = "cycles_per_second"
 	p50           quantity = "acquire_p50_ms"
 	p99           quantity = "acquire_p99_ms"
+	writeP50      quantity = "write_p50_ms"
+	writeP95      quantity = "write_p95_ms"
 	again         quantity = "percent_to_the_same_client_again"
 	serverCPU     quantity = "server_us_per_pair"
 	clientCPU     quantity = "client_us_per_pair"

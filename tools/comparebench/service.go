@@ -42,8 +42,16 @@ type locker interface {
 	end(ctx context.Context) error
 }
 
-// starters maps service names to start functions. Each service stores its files under dir.
-var starters = map[string]func(dir string, o options) (service, error){
+// setup describes how to start a service.
+type setup struct {
+	// dir is the directory for the service's files, and lockstepd is the path of the Lockstep server.
+	dir, lockstepd string
+	// roundTrip is the delay to add between nodes. If it is zero, they connect directly.
+	roundTrip time.Duration
+}
+
+// starters maps service names to start functions.
+var starters = map[string]func(setup) (service, error){
 	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis, leaderName: startPort,
 }
 

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net/netip"
+	"time"
+
+	"lockstep/chaos/process/relay"
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/internal/localcluster"
+)
+
+// clusterSize is the number of nodes in the Lockstep and etcd clusters.
+const clusterSize = 3
+
+// startRelay starts a proxy for the traffic between nodes, which adds half of roundTrip in each
+// direction. For every address in targets, it returns the address at which the proxy accepts UDP and
+// TCP. The caller must close the relay, unless there is an error.
+func startRelay(roundTrip time.Duration, targets []string) (*relay.Relay, []string, error) {
+	proxies, err := freeAddresses(len(targets))
+	if err != nil {
+		return nil, nil, err
+	}
+	r := relay.New(relay.Quality{Latency: roundTrip / 2}, rand.New(rand.NewPCG(1, 0)))
+	r.Know("peer", netip.MustParseAddr("127.0.0.1"))
+	for i, target := range targets {
+		if err := r.Serve(target, proxies[i], target); err != nil {
+			r.Close()
+			return nil, nil, err
+		}
+	}
+	return r, proxies, nil
+}
+
+// distantLockstep is a Lockstep cluster whose nodes advertise the addresses of a relay. The nodes have
+// the same settings as under `lockstepd dev`, and clients bypass the relay.
+type distantLockstep struct {
+	*lockstepCluster
+	relay *relay.Relay
+}
+
+func startDistantLockstep(s setup) (service, error) {
+	free, err := freeAddresses(2 * clusterSize)
+	if err != nil {
+		return nil, err
+	}
+	listen, admins := free[:clusterSize], free[clusterSize:]
+	r, advertised, err := startRelay(s.roundTrip, listen)
+	if err != nil {
+		return nil, err
+	}
+	// The relay does not delay the TCP handshake, which would give TCP a head start over QUIC.
+	r.Block(relay.TCP)
+	c := &distantLockstep{newLockstepCluster(s.dir), r}
+	plan := &localcluster.Plan{Cluster: localcluster.Cluster}
+	for i := range clusterSize {
+		plan.Members = append(plan.Members, localcluster.Member{Node: nodeName(i), Address: advertised[i], Admin: admins[i]})
+		c.listenAddresses[advertised[i]] = listen[i]
+	}
+	if err := c.startNodes(s, plan); err != nil {
+		c.stop()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *distantLockstep) startNodes(s setup, plan *localcluster.Plan) error {
+	layout := localcluster.Layout{Root: c.data}
+	if err := layout.Write(plan); err != nil {
+		return err
+	}
+	for _, m := range plan.Members {
+		args := layout.Serve(m.Node, "--listen", c.listenAddresses[m.Address], "--advertise", m.Address)
+		if err := c.start(s.dir, "lockstep-"+m.Node, append([]string{s.lockstepd}, args...)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ready also creates the cluster, which `lockstepd serve` leaves to the operator.
+func (c *distantLockstep) ready(ctx context.Context) error {
+	operator, err := c.newClient(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = operator.Close() }()
+	if err := admin.New(operator).InitCluster(ctx); err != nil && !errors.Is(err, client.ReasonClusterExists) {
+		return err
+	}
+	return c.lockstepCluster.ready(ctx)
+}
+
+func (c *distantLockstep) stop() {
+	c.kill()
+	c.relay.Close()
+}

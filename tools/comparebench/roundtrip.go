@@ -1,0 +1,123 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// roundTripClients is the number of clients in a round-trip experiment.
+	roundTripClients = 32
+	// writesPerSecond is the mean arrival rate at which write latency is measured.
+	writesPerSecond = 80
+)
+
+// roundTripExperiment compares clusters that have the given round-trip time between any two nodes.
+func roundTripExperiment(roundTrip time.Duration) experiment {
+	name := fmt.Sprint("rtt-", roundTrip)
+	return experiment{
+		name: name, services: []string{lockstepName, etcdName}, roundTrip: roundTrip,
+		conduct: func(b *bench, ctx context.Context) error {
+			return b.inTurns(ctx, cells(name, roundTripClients, lockstepShared, etcdShared), b.measureCyclesAndWrites)
+		},
+	}
+}
+
+// measureCyclesAndWrites measures throughput in a closed loop, and then latency in an open loop.
+func (b *bench) measureCyclesAndWrites(ctx context.Context, c cell, run int) (sample, error) {
+	clients, err := gather(ctx, b.services[c.Service], b.shape(c))
+	if err != nil {
+		return nil, err
+	}
+	s, err := clients.load(ctx, b.warmup, b.roundTripDuration)
+	var writes sample
+	if err == nil {
+		writes, err = clients.measureWrites(ctx, randomArrivals(uint64(run), b.roundTripDuration)) // the same times for every service
+	}
+	lostSessions := clients.leave(ctx)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(s, writes)
+	s[lost] = float64(lostSessions)
+	return s, nil
+}
+
+// writer alternates between acquiring and releasing an uncontended lock. Each is one replicated write.
+type writer struct {
+	locker
+	isHolding bool
+}
+
+func (w *writer) write(ctx context.Context) error {
+	w.isHolding = !w.isHolding
+	if w.isHolding {
+		return w.acquire(ctx)
+	}
+	return w.release(ctx)
+}
+
+// randomArrivals returns the ascending arrival times of a Poisson process with a fixed total count.
+func randomArrivals(seed uint64, duration time.Duration) []time.Duration {
+	random := rand.New(rand.NewPCG(seed, 0))
+	arrivals := make([]time.Duration, max(1, int(writesPerSecond*duration.Seconds())))
+	for i := range arrivals {
+		arrivals[i] = time.Duration(random.Int64N(int64(duration)))
+	}
+	slices.Sort(arrivals)
+	return arrivals
+}
+
+// measureWrites starts a write at each arrival time, without waiting for earlier ones to finish. If
+// all clients are busy, the wait for one counts as latency. It stops at the first error.
+func (c *clientSet) measureWrites(ctx context.Context, arrivals []time.Duration) (sample, error) {
+	n := len(arrivals)
+	ctx, cancel := context.WithTimeout(ctx, arrivals[n-1]+drainTimeout)
+	defer cancel()
+	idle := make(chan *writer, len(c.lockers))
+	for _, l := range c.lockers {
+		idle <- &writer{locker: l}
+	}
+	latencies, began := make([]time.Duration, n), time.Now()
+	writes, ctx := errgroup.WithContext(ctx)
+	for i, arrival := range arrivals {
+		sleep(ctx, time.Until(began.Add(arrival)))
+		writes.Go(func() error {
+			arrived := time.Now()
+			w := <-idle
+			err := w.write(ctx)
+			latencies[i] = time.Since(arrived)
+			idle <- w
+			return err
+		})
+	}
+	if err := writes.Wait(); err != nil {
+		return nil, err
+	}
+	slices.Sort(latencies)
+	return sample{writeP50: latencies[n/2].Seconds() * 1e3, writeP95: latencies[n*95/100].Seconds() * 1e3}, nil
+}
+
+// addRoundTripTable adds a table with one row for each round-trip experiment that was run.
+func (r *report) addRoundTripTable() {
+	measured := slices.DeleteFunc(slices.Clone(experiments), func(e experiment) bool { return e.roundTrip == 0 || !r.has(e.name) })
+	if len(measured) == 0 {
+		return
+	}
+	r.head("Round trip between nodes", "Lockstep write p50; p95, ms", "etcd write p50; p95, ms",
+		"Lockstep cycles per second", "etcd cycles per second")
+	for _, e := range measured {
+		var latencies, cycles []string
+		for _, c := range cells(e.name, roundTripClients, lockstepShared, etcdShared) {
+			latencies = append(latencies, number(r.of(c, writeP50).median())+"; "+number(r.of(c, writeP95).median()))
+			cycles = append(cycles, number(r.of(c, pairs).median()))
+		}
+		r.line(slices.Concat([]string{fmt.Sprintf("%d ms", e.roundTrip.Milliseconds())}, latencies, cycles)...)
+	}
+}
