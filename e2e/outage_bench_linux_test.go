@@ -2,10 +2,14 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +25,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// outageFault injects one fault into a healthy cluster. The fault lasts until the benchmark ends.
+// outageFault injects one fault into a cluster. Most faults last until the benchmark ends.
 type outageFault func(b *testing.B, c *harness.Cluster, leader, follower *harness.Node)
 
 var outageFaults = []struct {
@@ -29,7 +33,7 @@ var outageFaults = []struct {
 	inject outageFault
 }{
 	{"none", dropPackets()},
-	{"leader-killed", func(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) { leader.Kill(b) }},
+	{"leader-killed", killLeader},
 	{"leader-paused", func(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) {
 		leader.Process.Signal(b, syscall.SIGSTOP)
 	}},
@@ -43,7 +47,7 @@ var outageFaults = []struct {
 	{"leader-udp-blocked", dropPackets("ip saddr LEADER meta l4proto udp", "ip daddr LEADER meta l4proto udp")},
 	{"leader-disk-slow", func(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) { delaySyncs(b, "300ms", leader) }},
 	{"leader-disk-stalled", func(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) { delaySyncs(b, "60s", leader) }},
-	{"follower-killed", func(b *testing.B, _ *harness.Cluster, _, follower *harness.Node) { follower.Kill(b) }},
+	{"follower-killed", killFollower},
 	{"follower-loses-large-packets", dropPackets("ip saddr FOLLOWER meta length > 600", "ip daddr FOLLOWER meta length > 600")},
 	{"follower-disk-slow", func(b *testing.B, _ *harness.Cluster, _, follower *harness.Node) { delaySyncs(b, "700ms", follower) }},
 	{"link-to-follower-cut", dropPackets("ip saddr LEADER ip daddr FOLLOWER", "ip saddr FOLLOWER ip daddr LEADER")},
@@ -56,21 +60,76 @@ var outageFaults = []struct {
 	{"all-disks-slow", func(b *testing.B, c *harness.Cluster, _, _ *harness.Node) { delaySyncs(b, "500ms", c.Nodes...) }},
 }
 
+// outageScenario describes one run of BenchmarkOutage.
+type outageScenario struct {
+	name string
+	// syncDelay, if not empty, slows down one follower's disk before the fault, or every disk if
+	// areAllDisksSlow is set. The fault never targets that one follower.
+	syncDelay       string
+	areAllDisksSlow bool
+	// warmup is how long the clients run before the fault, and window is how long they run after it.
+	warmup, window time.Duration
+	workload       outageWorkload
+	inject         outageFault
+}
+
+// outageWorkload is the size of the value that a client writes, and its pause between cycles.
+type outageWorkload struct {
+	valueBytes int
+	pause      time.Duration
+}
+
+var (
+	// largeWrites needs full-size packets.
+	largeWrites = outageWorkload{3000, 100 * time.Millisecond}
+	// smallWrites adds up to about 200 writes per second.
+	smallWrites = outageWorkload{16, 230 * time.Millisecond}
+)
+
+// slowDiskWindow leaves time for a slow recovery, and then for a session TTL to elapse under the new leader.
+const slowDiskWindow = 35 * time.Second
+
+// slowDiskScenarios combine a lasting degradation with a later fault.
+var slowDiskScenarios = []outageScenario{
+	{
+		name: "slow-follower-then-leader-killed", syncDelay: "400ms",
+		warmup: 3 * time.Second, window: slowDiskWindow, workload: largeWrites, inject: killLeader,
+	},
+	{
+		name: "slow-disks-then-leader-paused", syncDelay: "400ms", areAllDisksSlow: true,
+		warmup: 3 * time.Second, window: slowDiskWindow, workload: largeWrites, inject: pauseLeaderBriefly,
+	},
+	{
+		name: "slow-follower-then-other-killed", syncDelay: "200ms",
+		warmup: 20 * time.Second, window: slowDiskWindow, workload: smallWrites, inject: killFollower,
+	},
+}
+
 // BenchmarkOutage injects each fault into three nodes with default settings, while 16 clients each
-// hold one lock, and keep acquiring another, writing 3 kB and releasing it. It reports:
+// hold one lock, and keep acquiring another, writing a value and releasing it. It reports:
 //
-//	outage-s    the longest time that any request took
+//	outage-s    the longest time that any client waited for a successful request
 //	settled-ms  the median request time near the end, with the fault still in place
-//	lost        held locks that became invalid, and requests that failed
 //	elections   by how much the Raft term rose
+//	lost        held locks that their clients reported as lost
+//	failed      requests that failed
+//	expired     sessions that the cluster expired; only a leader can do so
+//	writes/s    the request rate before the fault
 //
 // It changes the firewall and the MTU, so it runs only in a new network namespace: use `make bench-outage`.
 func BenchmarkOutage(b *testing.B) {
 	if !inNewNetworkNamespace() {
 		b.Skip("needs its own network namespace; run make bench-outage")
 	}
+	var scenarios []outageScenario
 	for _, fault := range outageFaults {
-		b.Run(fault.name, func(b *testing.B) { measureOutage(b, fault.inject) })
+		// Each fault lasts longer than the default session TTL.
+		scenarios = append(scenarios, outageScenario{
+			name: fault.name, warmup: 2 * time.Second, window: 11 * time.Second, workload: largeWrites, inject: fault.inject,
+		})
+	}
+	for _, s := range append(scenarios, slowDiskScenarios...) {
+		b.Run(s.name, func(b *testing.B) { measureOutage(b, s) })
 	}
 }
 
@@ -80,44 +139,32 @@ var inNewNetworkNamespace = sync.OnceValue(func() bool {
 	return err == nil && !slices.ContainsFunc(all, func(i net.Interface) bool { return i.Flags&net.FlagUp != 0 })
 })
 
-func measureOutage(b *testing.B, inject outageFault) {
-	// Each fault lasts longer than the default session TTL.
-	const clients, warmup, settling, settled = 16, 2 * time.Second, 8 * time.Second, 3 * time.Second
+func measureOutage(b *testing.B, s outageScenario) {
+	const settled = 3 * time.Second
 	configureNetwork(b, "ip link set lo up mtu 1500")
 	c := harness.StartCluster(b, harness.Options{OwnHosts: true})
-	ctx, stop := context.WithCancel(b.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer stop()
-	var load outageLoad
-	var lost atomic.Int64
-	for i := range clients {
-		cl := c.Client(b)
-		grant, err := cl.Acquire(b.Context(), fmt.Sprint("/held/", i))
-		require.NoError(b, err)
-		valid := grant.Context()
-		running.Go(func() {
-			load.run(ctx, cl, fmt.Sprint("/cycled/", i))
-			if valid.Err() != nil {
-				lost.Add(1)
-			}
-			_ = grant.Release(ctx) // this and Close fail if the outage has not ended
-			_ = cl.Close()
-		})
-	}
-	<-time.After(warmup)
+	load := startOutageLoad(b, c, s.workload)
+	defer load.stop()
+	slowFollower := s.slowDownDisks(b, c)
+	load.take()
+	<-time.After(s.warmup)
+	rate := float64(len(load.take())) / s.warmup.Seconds()
+
 	leader := c.WaitLeader(b)
+	require.NotSame(b, slowFollower, leader, "the slow follower became the leader before the fault")
 	follower, bystander := c.Followers(leader)[0], c.Followers(leader)[1]
+	if follower == slowFollower {
+		follower, bystander = bystander, follower
+	}
 	before := c.Status(bystander)
 	require.NotNil(b, before)
 
 	load.take()
-	inject(b, c, leader, follower)
-	<-time.After(settling)
+	s.inject(b, c, leader, follower)
+	<-time.After(s.window - settled)
 	early := load.take()
 	<-time.After(settled)
-	stop()
-	running.Wait()
+	load.stop()
 	late := load.take()
 
 	after := c.Status(bystander)
@@ -126,8 +173,11 @@ func measureOutage(b *testing.B, inject outageFault) {
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(slices.Max(slices.Concat(early, late)).Seconds(), "outage-s")
 	b.ReportMetric(1000*late[len(late)/2].Seconds(), "settled-ms")
-	b.ReportMetric(float64(int(lost.Load())+len(load.failures)), "lost")
 	b.ReportMetric(float64(after.Term-before.Term), "elections")
+	b.ReportMetric(float64(load.lostLocks.Load()), "lost")
+	b.ReportMetric(float64(len(load.failures)), "failed")
+	b.ReportMetric(countExpiredSessions(b, c), "expired")
+	b.ReportMetric(rate, "writes/s")
 	if len(load.failures) > 0 {
 		b.Log("first failed request:", load.failures[0])
 	}
@@ -138,44 +188,126 @@ func measureOutage(b *testing.B, inject outageFault) {
 	}
 }
 
+// slowDownDisks applies the scenario's syncDelay. It returns the slow node if there is exactly one.
+func (s outageScenario) slowDownDisks(b *testing.B, c *harness.Cluster) *harness.Node {
+	b.Helper()
+	if s.syncDelay == "" {
+		return nil
+	}
+	if s.areAllDisksSlow {
+		delaySyncs(b, s.syncDelay, c.Nodes...)
+		return nil
+	}
+	follower := c.Followers(c.WaitLeader(b))[0]
+	delaySyncs(b, s.syncDelay, follower)
+	return follower
+}
+
+var expiredSessionsMetric = regexp.MustCompile(`(?m)^lockstep_sessions_ended_total\{reason="expired"\} (\S+)$`)
+
+// countExpiredSessions adds up the sessions that each node expired as the leader. It skips nodes that
+// are down or paused.
+func countExpiredSessions(b *testing.B, c *harness.Cluster) (expired float64) {
+	b.Helper()
+	web, responded := http.Client{Timeout: 2 * time.Second}, 0
+	for _, n := range c.Nodes {
+		request, err := http.NewRequestWithContext(b.Context(), http.MethodGet, "http://"+n.Admin+"/metrics", nil)
+		require.NoError(b, err)
+		response, err := web.Do(request)
+		if err != nil {
+			continue
+		}
+		metrics, err := io.ReadAll(response.Body)
+		require.NoError(b, errors.Join(err, response.Body.Close()))
+		match := expiredSessionsMetric.FindSubmatch(metrics)
+		require.NotNil(b, match, "%s does not report expired sessions", n.Name)
+		count, err := strconv.ParseFloat(string(match[1]), 64)
+		require.NoError(b, err)
+		expired += count
+		responded++
+	}
+	require.Greater(b, responded, len(c.Nodes)/2, "too few nodes returned their metrics")
+	return expired
+}
+
 // outageLoad sends requests, and records how long they take.
 type outageLoad struct {
+	outageWorkload
+	cancel    context.CancelFunc
+	running   sync.WaitGroup
+	lostLocks atomic.Int64
+
 	mu        sync.Mutex
 	latencies []time.Duration
 	failures  []error
 }
 
+// startOutageLoad starts the clients. The caller must call stop.
+func startOutageLoad(b *testing.B, c *harness.Cluster, w outageWorkload) *outageLoad {
+	b.Helper()
+	const clients = 16
+	ctx, cancel := context.WithCancel(b.Context())
+	l := &outageLoad{outageWorkload: w, cancel: cancel}
+	for i := range clients {
+		cl := c.Client(b)
+		grant, err := cl.Acquire(b.Context(), fmt.Sprint("/held/", i))
+		require.NoError(b, err)
+		valid := grant.Context()
+		l.running.Go(func() {
+			l.run(ctx, cl, fmt.Sprint("/cycled/", i))
+			if valid.Err() != nil {
+				l.lostLocks.Add(1)
+			}
+			_ = grant.Release(ctx) // this and Close fail if the outage has not ended
+			_ = cl.Close()
+		})
+	}
+	return l
+}
+
+func (l *outageLoad) stop() {
+	l.cancel()
+	l.running.Wait()
+}
+
 func (l *outageLoad) run(ctx context.Context, c *client.Client, path string) {
-	value := make([]byte, 3000)
-	for ; ctx.Err() == nil; <-time.After(100 * time.Millisecond) {
+	value := make([]byte, l.valueBytes)
+	var waitingSince time.Time
+	for ; ctx.Err() == nil; <-time.After(l.pause) {
 		var grant *client.Grant
-		l.measure(ctx, func() (err error) {
+		l.measure(ctx, &waitingSince, func() (err error) {
 			grant, err = c.Acquire(ctx, path)
 			return err
 		})
 		if grant == nil {
 			continue
 		}
-		l.measure(ctx, func() error {
+		l.measure(ctx, &waitingSince, func() error {
 			_, err := grant.SetValue(ctx, value)
 			return err
 		})
-		l.measure(ctx, func() error { return grant.Release(ctx) })
+		l.measure(ctx, &waitingSince, func() error { return grant.Release(ctx) })
 	}
 }
 
-// measure records the latency of a request. It includes requests interrupted by the end of the
-// benchmark, because they may have been stuck.
-func (l *outageLoad) measure(ctx context.Context, request func() error) {
-	began, over := time.Now(), ctx.Err() != nil
+// measure records the latency of a request. A failure does not end an outage, so waitingSince carries
+// its start time over to the client's next request. Requests interrupted by the end of the benchmark
+// are included, because they may have been stuck.
+func (l *outageLoad) measure(ctx context.Context, waitingSince *time.Time, request func() error) {
+	if waitingSince.IsZero() {
+		*waitingSince = time.Now()
+	}
+	over := ctx.Err() != nil
 	err := request()
 	if over {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.latencies = append(l.latencies, time.Since(began))
-	if err != nil && ctx.Err() == nil {
+	l.latencies = append(l.latencies, time.Since(*waitingSince))
+	if err == nil {
+		*waitingSince = time.Time{}
+	} else if ctx.Err() == nil {
 		l.failures = append(l.failures, err)
 	}
 }
@@ -188,6 +320,23 @@ func (l *outageLoad) take() []time.Duration {
 	l.latencies = nil
 	slices.Sort(taken)
 	return taken
+}
+
+func killLeader(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) {
+	b.Helper()
+	leader.Kill(b)
+}
+
+func killFollower(b *testing.B, _ *harness.Cluster, _, follower *harness.Node) {
+	b.Helper()
+	follower.Kill(b)
+}
+
+func pauseLeaderBriefly(b *testing.B, _ *harness.Cluster, leader, _ *harness.Node) {
+	b.Helper()
+	leader.Process.Signal(b, syscall.SIGSTOP)
+	<-time.After(2 * time.Second)
+	leader.Process.Signal(b, syscall.SIGCONT)
 }
 
 // dropPackets drops packets that match any of the nftables expressions. They are dropped on arrival,
