@@ -27,6 +27,9 @@ import (
 )
 
 const (
+	// headerTimeout is the time allowed for receiving a request's headers. It includes the wait for the
+	// first request. During a flood, Conn closes unauthenticated connections earlier.
+	headerTimeout = authn.SlowClientTimeout
 	// readTimeout is the time allowed for receiving a request. writeTimeout is the time allowed for
 	// sending a response or stream message.
 	readTimeout  = 10 * time.Second
@@ -105,7 +108,8 @@ func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Ser
 	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes()}
 	s.listener = listener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	s.http = &http.Server{
-		Handler: recoverPanics(http.HandlerFunc(s.serve), logger), ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
+		Handler:           recoverPanics(http.HandlerFunc(s.serve), logger),
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10,
@@ -125,7 +129,7 @@ func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Ser
 func (s *Server) Serve(conn Conn) {
 	// net/http sets no deadline until it detects the protocol, so an idle peer could hold the connection
 	// open forever.
-	_ = conn.SetReadDeadline(s.clock.Now().Add(readTimeout)) // fails only if the connection is closed
+	_ = conn.SetReadDeadline(s.clock.Now().Add(headerTimeout)) // fails only if the connection is closed
 	cc := &clientConn{
 		Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String(), opened: s.clock.Now(),
 		loggedIn: make(chan struct{}), done: make(chan struct{}),

@@ -73,7 +73,24 @@ func TestSlowCallersTimeOut(t *testing.T) {
 			_, _ = io.WriteString(conn, sent)
 			response, _ := io.ReadAll(conn)
 			assert.Contains(t, string(response), told)
-			assert.Less(t, clock.Since(began), 2*readTimeout+time.Second)
+			if told == "" {
+				assert.Equal(t, headerTimeout, clock.Since(began))
+			} else {
+				assert.Less(t, clock.Since(began), 2*readTimeout+time.Second)
+			}
+		}
+	})
+}
+
+func TestFirstRequestMayArriveLate(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		for _, u := range []user{b.user("a", "n1"), b.user("a", "n1").overHTTP2()} {
+			u.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
+				conn := dial(b.servers["n1"], "a")
+				clock.Sleep(25 * time.Second)
+				return conn, nil
+			}
+			u.want("200", "Cluster/GetStatus", `{}`)
 		}
 	})
 }

@@ -48,3 +48,14 @@ func (l *Lobby[K]) Leave(conn io.Closer) bool {
 	l.hosts.Add(l.order.Remove(e).(pendingConn[K]).host, -1)
 	return true
 }
+
+// IsWithinShare reports whether conn is in the lobby, and would also fit into one with the given
+// capacity: either all connections fit, or its host has no more than an equal share.
+func (l *Lobby[K]) IsWithinShare(conn io.Closer, capacity int) bool {
+	e := l.places[conn]
+	if e == nil {
+		return false
+	}
+	ofHost := l.hosts.Of[e.Value.(pendingConn[K]).host]
+	return l.order.Len() <= capacity || ofHost*int64(len(l.hosts.Of)) <= int64(capacity)
+}

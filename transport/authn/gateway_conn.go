@@ -8,15 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jonboulle/clockwork"
-
 	"lockstep/internal/ratelimit"
 	"lockstep/transport"
 	"lockstep/transport/certs"
 )
 
 const (
-	// AuthTimeout is how long a GatewayConn may stay unauthenticated.
+	// AuthTimeout is how long a GatewayConn may stay unauthenticated. It is extended for a SlowConn.
 	AuthTimeout = 10 * time.Second
 	// maxUnauthenticated is the maximum number of TLS gateway connections that have not authenticated yet.
 	// At the limit, each new connection evicts an existing one.
@@ -39,7 +37,7 @@ type GatewayConn struct {
 	// certificate error.
 	certified *Verified
 	rejected  error
-	authTimer clockwork.Timer
+	authTimer *ClientTimer
 	// done is closed by Close.
 	done chan struct{}
 	// lobby holds the connection until it authenticates. It is guarded by Authenticator.mu.
@@ -83,7 +81,8 @@ func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
 
 func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *GatewayConn {
 	c.done = make(chan struct{})
-	c.authTimer = auth.deps.Clock.AfterFunc(AuthTimeout, func() { _ = c.Conn.Close() })
+	slow, _ := c.Conn.(SlowConn)
+	c.authTimer = StartClientTimer(auth.deps.Clock, slow, AuthTimeout, func() { _ = c.Conn.Close() })
 	if c.certified != nil {
 		c.mu.Lock() // the certificate may expire before trackTLS returns
 		defer c.mu.Unlock()

@@ -17,6 +17,9 @@ const (
 	// A fraction of the socket limit, 1/reserveDivisor, is reserved for nodes and for peers that are
 	// still authenticating.
 	reserveDivisor = 8
+	// maxSlow is the number of unauthenticated sockets per port whose timeouts can be extended. It is
+	// enough for the connection pools of several applications that start together.
+	maxSlow = 256
 )
 
 // accepted limits the number of incoming sockets. Otherwise anyone who can reach the port could
@@ -40,6 +43,7 @@ func (a *accepted) socket(raw net.Conn) *socket {
 	a.mu.Lock()
 	free := a.limit - int(a.known.All)
 	evicted := a.unknown.Enter(s, s.host, min(maxUnknown, free))
+	s.arrivedInFlood = a.isFlooded(s)
 	a.mu.Unlock()
 	if evicted == nil {
 		return s
@@ -58,7 +62,23 @@ func (a *accepted) move(s *socket) {
 	if a.unknown.Leave(s) {
 		s.host = authn.HostOf(s.RemoteAddr())
 		a.unknown.Enter(s, s.host, maxUnknown) // cannot evict, since Leave freed a slot
+		s.arrivedInFlood = a.isFlooded(s)
 	}
+}
+
+// hasSpareCapacity reports whether an unauthenticated socket may stay beyond its timeout. The state at
+// its arrival also counts, or the end of a flood would get extra time once the rest has timed out.
+func (a *accepted) hasSpareCapacity(s *socket) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return !s.arrivedInFlood && !a.isFlooded(s)
+}
+
+// isFlooded reports whether there are too many unauthenticated sockets to give s extra time. A flood
+// from a few hosts does not affect the others. The caller must hold mu.
+func (a *accepted) isFlooded(s *socket) bool {
+	free := a.limit - int(a.known.All)
+	return !a.unknown.IsWithinShare(s, min(maxSlow, free/reserveDivisor))
 }
 
 // keep protects an authenticated peer's socket from eviction. If the host has reached its limit, keep

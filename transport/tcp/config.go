@@ -13,7 +13,8 @@ type Config struct {
 	// IdleTimeout is how long to wait without receiving data before dropping the connection. Both timers
 	// are checked every KeepAlive/2, so they may fire late by that much.
 	IdleTimeout time.Duration
-	// HandshakeTimeout applies to both incoming and outgoing handshakes. It must be positive.
+	// HandshakeTimeout applies to both incoming and outgoing handshakes. It must be positive. While few
+	// sockets are unauthenticated, an incoming handshake may take up to authn.SlowClientTimeout.
 	HandshakeTimeout time.Duration
 	// StreamWindow is the initial per-stream receive window for data from nodes, in bytes. If the sender
 	// fills the window, it grows up to MaxStreamWindow (at most 1 GiB). Client windows start smaller and

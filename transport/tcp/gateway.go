@@ -67,6 +67,12 @@ func (d decrypted) Keep() {
 	}
 }
 
+// HasSpareCapacity implements authn.SlowConn.
+func (d decrypted) HasSpareCapacity() bool {
+	below, is := d.reader.below.Conn.(authn.SlowConn)
+	return is && below.HasSpareCapacity()
+}
+
 func (d decrypted) Read(p []byte) (int, error) {
 	n, err := d.reader.Read(p)
 	if n > 0 {

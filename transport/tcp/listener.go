@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/jonboulle/clockwork"
 
@@ -108,10 +109,20 @@ func arriving(ctx context.Context, from net.Listener, clock clockwork.Clock) ite
 	}
 }
 
+// withClientTimeout returns a context that is canceled when an authn.ClientTimer for s expires.
+func withClientTimeout(ctx context.Context, clock clockwork.Clock, s *socket, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := authn.StartClientTimer(clock, s, timeout, func() { cancel(authn.ErrNoResponse) })
+	return ctx, func() {
+		timer.Stop()
+		cancel(nil)
+	}
+}
+
 // admit authenticates a peer and sends the hello. The Security implementation limits concurrent handshakes.
 func (l *listener) admit(s *socket) {
 	n := l.network
-	ctx, cancel := clocks.WithTimeout(l.ctx, n.deps.Clock, n.cfg.HandshakeTimeout, authn.ErrNoResponse)
+	ctx, cancel := withClientTimeout(l.ctx, n.deps.Clock, s, n.cfg.HandshakeTimeout)
 	defer cancel()
 	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
 	if s.readProxyHeader(n.cfg.Proxies, n.deps.Rejected) != nil {

@@ -13,7 +13,6 @@ import (
 
 	"lockstep/api/capacity"
 	"lockstep/transport/authn"
-	"lockstep/transport/clocks"
 )
 
 // beginsTLS is the first byte of a TLS handshake (RFC 8446, section 5.1).
@@ -87,7 +86,7 @@ func (p *port) admit(ctx context.Context, s *socket) {
 		return
 	}
 	if first == beginsTLS && p.inside(s) {
-		if p.handshake(ctx, blocking{s}) != nil {
+		if p.handshake(ctx, s) != nil {
 			_ = s.Close()
 		}
 		return
@@ -107,7 +106,7 @@ func (p *port) admit(ctx context.Context, s *socket) {
 
 // firstByte waits for the client's first byte without consuming it.
 func (p *port) firstByte(s *socket) (byte, error) {
-	timer := p.Clock.AfterFunc(authn.AuthTimeout, func() { _ = s.Close() })
+	timer := authn.StartClientTimer(p.Clock, s, authn.AuthTimeout, func() { _ = s.Close() })
 	defer timer.Stop()
 	if err := s.readProxyHeader(p.Proxies, p.Auth.Report); err != nil {
 		return 0, err
@@ -133,9 +132,10 @@ func (p *port) reject(ctx context.Context, v *authn.GatewayConn, s *socket, why 
 }
 
 // handshake runs the TLS handshake and passes the connection to Serve if it succeeds.
-func (p *port) handshake(ctx context.Context, socket net.Conn) error {
-	ctx, cancel := clocks.WithTimeout(ctx, p.Clock, p.HandshakeTimeout, authn.ErrNoResponse)
+func (p *port) handshake(ctx context.Context, s *socket) error {
+	ctx, cancel := withClientTimeout(ctx, p.Clock, s, p.HandshakeTimeout)
 	defer cancel()
+	socket := blocking{s}
 	incoming, err := arrive(ctx, p.Auth, socket)
 	if err != nil {
 		return err

@@ -14,10 +14,11 @@ type socket struct {
 	net.Conn
 	// heard is set whenever data is received, and cleared by each idle check.
 	heard atomic.Bool
-	// table tracks incoming sockets and is nil for outgoing ones. table.mu guards host and known.
-	table *accepted
-	host  netip.Prefix
-	known bool
+	// table tracks incoming sockets and is nil for outgoing ones. table.mu guards host, known and
+	// arrivedInFlood.
+	table                 *accepted
+	host                  netip.Prefix
+	known, arrivedInFlood bool
 	// proxied is the client address from the PROXY header, if any.
 	proxied net.Addr
 	// unread holds peeked data, which Read returns first.
@@ -70,6 +71,9 @@ func (s *socket) RemoteAddr() net.Addr {
 
 // Keep implements authn.Keeper.
 func (s *socket) Keep() { s.table.keep(s, false /* isNode */) }
+
+// HasSpareCapacity implements authn.SlowConn.
+func (s *socket) HasSpareCapacity() bool { return s.table.hasSpareCapacity(s) }
 
 // Write only fails if the queue is full. Network errors are reported by Read instead, so that the
 // peer's close reason is seen first.

@@ -1,0 +1,67 @@
+package authn
+
+import (
+	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+)
+
+const (
+	// SlowClientTimeout is how long a client may take for each step of connecting, such as the TLS
+	// handshake or the login, while its port has spare capacity. A JVM that starts on a busy machine
+	// can need many seconds.
+	SlowClientTimeout = 30 * time.Second
+	// extensionStep is how much time a slow client gets before the capacity is checked again.
+	extensionStep = 500 * time.Millisecond
+)
+
+// SlowConn is an unauthenticated connection whose timeouts can be extended.
+type SlowConn interface {
+	// HasSpareCapacity reports whether the port can afford to keep waiting for this connection.
+	HasSpareCapacity() bool
+}
+
+// ClientTimer limits the time for one step of connecting. It is safe for concurrent use.
+type ClientTimer struct {
+	clock  clockwork.Clock
+	conn   SlowConn
+	expire func()
+
+	mu sync.Mutex
+	// timer is nil after Stop.
+	timer clockwork.Timer
+}
+
+// StartClientTimer calls expire after timeout, unless the timer is stopped. As long as conn has spare
+// capacity, the timeout is extended up to SlowClientTimeout. If conn is nil, it is never extended.
+func StartClientTimer(clock clockwork.Clock, conn SlowConn, timeout time.Duration, expire func()) *ClientTimer {
+	t := &ClientTimer{clock: clock, conn: conn, expire: expire}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.timer = clock.AfterFunc(timeout, func() { t.extendOrExpire(timeout) })
+	return t
+}
+
+func (t *ClientTimer) extendOrExpire(waited time.Duration) {
+	mayExtend := waited < SlowClientTimeout && t.conn != nil && t.conn.HasSpareCapacity()
+	t.mu.Lock()
+	isRunning := t.timer != nil
+	if isRunning && mayExtend {
+		t.timer = t.clock.AfterFunc(extensionStep, func() { t.extendOrExpire(waited + extensionStep) })
+	}
+	t.mu.Unlock()
+	if isRunning && !mayExtend {
+		t.expire()
+	}
+}
+
+// Stop cancels the timer. It does not wait for a call to expire that is in progress.
+func (t *ClientTimer) Stop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.timer != nil {
+		t.timer.Stop()
+		t.timer = nil
+	}
+}
