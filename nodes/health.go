@@ -138,8 +138,8 @@ func probeError(failures health.Problems) error {
 
 // MayStop reports whether it is safe to stop this node. It returns nil if the node is not a voter, or
 // if a majority of the voters would be healthy, up to date and connected to each other without it.
-// Otherwise it returns ErrNoQuorum. The check takes about a second and is advisory: two nodes that run
-// it concurrently may both pass.
+// Otherwise it returns ErrNoQuorum. The check takes one or two seconds and is advisory: two nodes
+// that run it concurrently may both pass.
 func (n *Node) MayStop() error {
 	if !n.isRunning() {
 		return ErrStopping

@@ -60,6 +60,9 @@ type Status struct {
 	// since the node was last known to be up to date (or since startup), and is 0 while Quorum is true.
 	Lag     uint64        `json:"lag,omitempty"`
 	LagTime time.Duration `json:"lag_ns,omitempty"`
+	// OverdueIndex is the last log index that the node applied at least 3 seconds ago. A follower that
+	// has not reached the leader's value is lagging.
+	OverdueIndex uint64 `json:"-"`
 	// CountsHidden is true if Sessions, Leases, Locks, Waiters and LastToken were omitted because the
 	// caller does not have read access to all paths.
 	CountsHidden bool `json:"counts_hidden,omitempty"`

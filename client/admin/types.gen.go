@@ -137,6 +137,7 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Uptime = time.Duration(in.GetUptimeNs())
 	out.Lag = in.GetLag()
 	out.LagTime = time.Duration(in.GetLagNs())
+	out.OverdueIndex = in.GetOverdueIndex()
 	out.CountsHidden = in.GetCountsHidden()
 	out.Backups = backups(in.GetBackups())
 	out.Clients = in.GetClients()

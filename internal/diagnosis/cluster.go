@@ -10,13 +10,9 @@ import (
 	"lockstep/internal/prose"
 )
 
-const (
-	// checkPorts is the advice for nodes that respond to clients but cannot reach each other. This can
-	// happen because clients prefer TCP while nodes prefer UDP.
-	checkPorts = "check UDP and TCP between the nodes, and their `transport` setting"
-	// maxLag is the maximum number of log entries by which a node may trail the others.
-	maxLag = 1000
-)
+// checkPorts is the advice for nodes that respond to clients but cannot reach each other. This can
+// happen because clients prefer TCP while nodes prefer UDP.
+const checkPorts = "check UDP and TCP between the nodes, and their `transport` setting"
 
 // Problems returns a cluster's problems, most severe first. The caller must determine c.Leader beforehand.
 func Problems(c *lockstepv1.Cluster) (all health.Problems) {
@@ -89,7 +85,7 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 		}
 	}
 	member := slices.ContainsFunc(leader.GetMembers(), func(m *lockstepv1.Member) bool { return m.GetNode() == name })
-	lag := int64(leader.GetPosition().GetIndex() - s.GetPosition().GetIndex())
+	applied := s.GetPosition().GetIndex()
 	switch {
 	case len(leader.GetMembers()) > 0 && !member && !all.Has(health.NotJoined): // it may never learn of its removal
 		all = all.Without(health.NoLeader)
@@ -98,8 +94,10 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 		all = all.Without(health.NoLeader)
 		all.Add(health.NoLeader, name, name+" is running, but is not receiving heartbeats from the leader "+c.GetLeader(),
 			"if this persists, "+checkPorts)
-	case lag > maxLag && !s.GetQuorum() && len(all.Failures(name)) == 0: // with a quorum, the lag is only a sampling artifact
-		all.Add(health.Lagging, name, fmt.Sprintf("%s is %d log entries behind", name, lag), "if this persists, check its disk, CPU and network")
+	case applied < leader.GetOverdueIndex() && !s.GetQuorum() && len(all.Failures(name)) == 0:
+		// The node may not have heard from the leader in time to notice. With a quorum, the lag would
+		// only be a sampling artifact.
+		all = append(all, Lagging(name, leader.GetPosition().GetIndex()-applied)...)
 	}
 	return all
 }

@@ -41,7 +41,7 @@ type Responder interface {
 	// state yet, or has stopped.
 	Term() (uint64, bool)
 	// ReadIndex runs a quorum check and calls done with the commit index, or with a problem if the check fails.
-	ReadIndex(done func(index uint64, problem *lockstepv1.Problem))
+	ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Problem))
 	// View returns this node's view of the leader, or nil if Raft has not loaded its state yet.
 	View() *lockstepv1.ViewReply
 	// History searches the local audit log and calls done once with the results or a problem. Canceling
@@ -271,11 +271,11 @@ func (a *Caller) respond(ctx context.Context, r responder, q *lockstepv1.PeerReq
 		}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_ReadIndex:
-		a.responses.ReadIndex(func(index uint64, problem *lockstepv1.Problem) {
+		a.responses.ReadIndex(func(index *lockstepv1.ReadIndexReply, problem *lockstepv1.Problem) {
 			if problem != nil {
 				reply.Body = &lockstepv1.PeerReply_Problem{Problem: problem}
 			} else {
-				reply.Body = &lockstepv1.PeerReply_ReadIndex{ReadIndex: &lockstepv1.ReadIndexReply{Index: index}}
+				reply.Body = &lockstepv1.PeerReply_ReadIndex{ReadIndex: index}
 			}
 			r.send(reply)
 		})

@@ -58,12 +58,12 @@ func (n *node) View() *lockstepv1.ViewReply {
 	return &lockstepv1.ViewReply{Term: n.term}
 }
 
-func (n *node) ReadIndex(done func(uint64, *lockstepv1.Problem)) {
+func (n *node) ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Problem)) {
 	if n.index == 0 {
-		done(0, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER})
+		done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER})
 		return
 	}
-	done(n.index, nil)
+	done(&lockstepv1.ReadIndexReply{Index: n.index}, nil)
 }
 
 // pair runs f with two connected nodes in virtual time.

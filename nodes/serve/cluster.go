@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// minStatusTimeout is the minimum timeout for fetching another node's status.
-	minStatusTimeout = 500 * time.Millisecond
+	// minStatusTimeout is the minimum timeout for fetching another node's status. Each half must
+	// cover a round trip between regions.
+	minStatusTimeout = 800 * time.Millisecond
 	// statusCacheTTL is how long a collected status is reused.
 	statusCacheTTL = 500 * time.Millisecond
 )

@@ -24,12 +24,6 @@ type freshness struct {
 	mu    sync.Mutex
 	since instant // zero until freshness is first confirmed
 	index uint64
-	// committed is the highest read index that a leader has reported, whether this node has reached it or not.
-	committed uint64
-	// goal is a read index that this node has not applied yet, or 0 if it has caught up. goalSet is when
-	// the index was received.
-	goal    uint64
-	goalSet time.Time
 	// recovered is set once the node has replayed its committed log after a restart.
 	recovered atomic.Bool
 }
@@ -51,9 +45,6 @@ func (s *Server) since(i instant) time.Duration {
 func (f *freshness) note(since instant, index uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if index >= f.goal {
-		f.goal = 0
-	}
 	if since.mono.After(f.since.mono) {
 		f.since, f.index = since, index
 	}
@@ -223,6 +214,9 @@ func (s *Server) proveOnce() (problem string) {
 		}
 		s.replica.WhenReached(index, func() {
 			s.fresh.note(since, index)
+			if s.since(since) <= proofTimeout {
+				s.lag.noteCaughtUp()
+			}
 			told <- ""
 		})
 	})
@@ -255,7 +249,7 @@ func (s *Server) readIndex(done func(index uint64, problem *lockstepv1.Problem))
 	s.asker.Ask(node, q, func(r *lockstepv1.PeerReply) {
 		switch b := r.GetBody().(type) {
 		case *lockstepv1.PeerReply_ReadIndex:
-			s.fresh.noteCommitted(b.ReadIndex.GetIndex(), s.clocks.Mono.Now())
+			s.checkLag(b.ReadIndex)
 			done(b.ReadIndex.GetIndex(), nil)
 		case *lockstepv1.PeerReply_Problem:
 			done(0, b.Problem)
@@ -274,10 +268,16 @@ func (s *Server) Term() (uint64, bool) {
 }
 
 // ReadIndex implements peerrpc.Responder. It fails unless this node is the leader.
-func (s *Server) ReadIndex(done func(index uint64, problem *lockstepv1.Problem)) {
+func (s *Server) ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Problem)) {
 	if s.tracker.Current() == nil {
-		done(0, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: s.id.Node + " is not the leader"})
+		done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: s.id.Node + " is not the leader"})
 		return
 	}
-	s.readIndex(done)
+	s.readIndex(func(index uint64, problem *lockstepv1.Problem) {
+		if problem != nil {
+			done(nil, problem)
+			return
+		}
+		done(&lockstepv1.ReadIndexReply{Index: index, OverdueIndex: s.applyTimes.overdueIndex(s.clocks.Mono.Now())}, nil)
+	})
 }

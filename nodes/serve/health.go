@@ -178,9 +178,8 @@ func (s *Server) recentAuditLoss() uint64 {
 // Problems returns the health problems detected by the server. It does not block.
 func (s *Server) Problems() (all health.Problems) {
 	node := s.id.Node
-	if s.fresh.lagging(s.clocks.Mono.Now()) {
-		all.Add(health.Lagging, node, fmt.Sprintf("%s is more than %v behind the leader", node, maxLag),
-			"if this persists, check its disk, CPU and network")
+	if entries, isLagging := s.lag.lagging(); isLagging {
+		all = diagnosis.Lagging(node, entries)
 	}
 	if lost := s.recentAuditLoss(); lost > 0 {
 		all.Add(health.AuditFailing, node, fmt.Sprintf("%s dropped audit records (%d in total)", node, lost), "see its log for the cause")

@@ -1,13 +1,21 @@
 package serve
 
 import (
+	"sync"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/diagnosis"
 )
 
-// maxLag is how long a healthy node may take to apply an entry that it knows to be committed.
-const maxLag = 5 * time.Second
+const (
+	// applyResolution is the precision of applyTimes. It bounds the number of samples.
+	applyResolution = 100 * time.Millisecond
+	// lagInterval is the pause between a lagging node's checks with the leader.
+	lagInterval = 500 * time.Millisecond
+	// lagWait is how long RefreshLag waits for the leader. It is well below the usual probe timeout of 1 s.
+	lagWait = 250 * time.Millisecond
+)
 
 // Lag describes how far a node is behind the leader.
 type Lag struct {
@@ -26,10 +34,8 @@ func (s *Server) Lag() Lag {
 // knownLag returns the lag as of the last ReadIndex. Raft's commit index is not enough, because a
 // follower caps it at the last entry received.
 func (s *Server) knownLag() Lag {
-	s.fresh.mu.Lock()
-	since, committed := s.fresh.since, s.fresh.committed
-	s.fresh.mu.Unlock()
-	committed = max(committed, s.raft.CommitIndex())
+	since, _ := s.fresh.last()
+	committed := max(s.lag.leaderCommit(), s.raft.CommitIndex())
 	lag := Lag{Entries: committed - min(committed, s.replica.Index()), Time: s.clocks.Boot() - time.Duration(s.started)}
 	if !since.mono.IsZero() {
 		lag.Time = s.since(since)
@@ -45,21 +51,121 @@ func (s *Server) describeLag(st *lockstepv1.Status) {
 	}
 }
 
-// noteCommitted records a read index from the leader.
-func (f *freshness) noteCommitted(index uint64, now time.Time) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.committed = max(f.committed, index)
-	if f.goal == 0 {
-		f.goal, f.goalSet = index, now
+// applyTimes remembers when this node applied its recent entries. The leader's record lets a single
+// request determine whether a follower is lagging, even if the log has long idle periods.
+type applyTimes struct {
+	mu sync.Mutex
+	// recent holds the samples of the last diagnosis.MaxLag, oldest first. overdue is the index of the
+	// last sample before those.
+	recent  []applySample
+	overdue uint64
+}
+
+// applySample records that an index was applied no later than at.
+type applySample struct {
+	index uint64
+	at    time.Time
+}
+
+func (a *applyTimes) record(index uint64, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if last := len(a.recent) - 1; last >= 0 && now.Before(a.recent[last].at) {
+		a.recent[last].index = index
+		return
+	}
+	a.prune(now)
+	a.recent = append(a.recent, applySample{index, now.Add(applyResolution)})
+}
+
+// overdueIndex returns the last index that was applied at least diagnosis.MaxLag ago, or 0.
+func (a *applyTimes) overdueIndex(now time.Time) uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.prune(now)
+	return a.overdue
+}
+
+func (a *applyTimes) prune(now time.Time) {
+	for len(a.recent) > 0 && now.Sub(a.recent[0].at) >= diagnosis.MaxLag {
+		a.overdue, a.recent = a.recent[0].index, a.recent[1:]
 	}
 }
 
-// lagging reports whether the node has failed to reach a read index within maxLag.
-func (f *freshness) lagging(now time.Time) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.goal != 0 && now.Sub(f.goalSet) > maxLag
+// lagState holds what the leader's read indexes have shown about this node.
+type lagState struct {
+	mu sync.Mutex
+	// committed is the highest read index that a leader has reported, whether this node has reached it or not.
+	committed uint64
+	// overdueAt is when the node was last found below the leader's overdue index, and entries is how far
+	// behind it was. Both are only valid while isLagging is set.
+	isLagging bool
+	overdueAt time.Time
+	entries   uint64
+	// isPolling is set while pollLag is running.
+	isPolling bool
+}
+
+// noteReadIndex compares the applied index with the leader's. A node stops lagging once it has stayed
+// within the limit for diagnosis.MaxLag, so that it does not flap near the limit.
+func (l *lagState) noteReadIndex(leader *lockstepv1.ReadIndexReply, applied uint64, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.committed = max(l.committed, leader.GetIndex(), leader.GetOverdueIndex())
+	if applied < leader.GetOverdueIndex() {
+		l.isLagging, l.overdueAt, l.entries = true, now, l.committed-applied
+	} else if now.Sub(l.overdueAt) >= diagnosis.MaxLag {
+		l.isLagging = false
+	}
+}
+
+// noteCaughtUp records that the node reached a read index promptly, so it is nowhere near the limit.
+func (l *lagState) noteCaughtUp() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.isLagging = false
+}
+
+func (l *lagState) leaderCommit() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.committed
+}
+
+// lagging reports whether the node is lagging, and by how many entries.
+func (l *lagState) lagging() (entries uint64, isLagging bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.entries, l.isLagging
+}
+
+// checkLag processes a read index from the leader.
+func (s *Server) checkLag(leader *lockstepv1.ReadIndexReply) {
+	s.lag.noteReadIndex(leader, s.replica.Index(), s.clocks.Mono.Now())
+	s.lag.mu.Lock()
+	defer s.lag.mu.Unlock()
+	if s.lag.isLagging && !s.lag.isPolling {
+		s.lag.isPolling = true
+		go s.pollLag()
+	}
+}
+
+// pollLag checks with the leader until the node stops lagging, so that the problem does not outlast its
+// cause when probes are rare.
+func (s *Server) pollLag() {
+	for isLagging := true; isLagging; {
+		s.await(s.stopped, lagInterval)
+		select {
+		case <-s.stopped:
+			return
+		default:
+		}
+		s.prove()
+		s.lag.mu.Lock()
+		isLagging = s.lag.isLagging
+		s.lag.isPolling = isLagging
+		s.lag.mu.Unlock()
+	}
 }
 
 // CaughtUp reports whether this node has been up to date at some point since it started.
@@ -68,13 +174,15 @@ func (s *Server) CaughtUp() bool {
 	return !since.mono.IsZero()
 }
 
-// RefreshLag requests the leader's read index in the background, unless the node was recently up to date. If the
-// node has not caught up since it started, RefreshLag instead waits up to two seconds for the result.
+// RefreshLag requests the leader's read index, unless the node was recently up to date or is known to be
+// lagging. It waits for up to 250 ms, or two seconds if the node has not caught up since it started.
 func (s *Server) RefreshLag() {
-	switch since, _ := s.fresh.last(); {
+	since, _ := s.fresh.last()
+	_, isLagging := s.lag.lagging()
+	switch {
 	case since.mono.IsZero():
 		s.prove()
-	case s.counted && s.since(since) > maxLag:
-		s.startProof()
+	case s.counted && !isLagging && s.since(since) > diagnosis.MaxLag:
+		s.await(s.startProof().done, lagWait)
 	}
 }

@@ -8,7 +8,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/diagnosis"
 	"lockstep/nodes/group/replica"
 	"lockstep/transport/clocks"
 )
@@ -25,20 +27,38 @@ func TestLagUsesHighestKnownCommit(t *testing.T) {
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { t.Fatal(reason) })
 	require.NoError(t, err)
 	s := &Server{raft: committingRaft{index: 5}, replica: r, clocks: clocks.Steady()}
-	s.fresh.noteCommitted(3, time.Time{})
+	s.checkLag(&lockstepv1.ReadIndexReply{Index: 3})
 	require.EqualValues(t, 5, s.knownLag().Entries, "entries have arrived since the last proof")
-	s.fresh.noteCommitted(8, time.Time{})
+	s.checkLag(&lockstepv1.ReadIndexReply{Index: 8})
 	require.EqualValues(t, 8, s.knownLag().Entries)
 }
 
-func TestLaggingUntilAReadIndexIsReached(t *testing.T) {
-	var f freshness
+func TestOverdueIndexTrailsByMaxLag(t *testing.T) {
+	var times applyTimes
 	start := time.Unix(1, 0)
-	late := start.Add(maxLag + 1)
-	f.noteCommitted(7, start)
-	assert.False(t, f.lagging(start.Add(maxLag)))
-	f.noteCommitted(9, late)
-	assert.True(t, f.lagging(late), "a newer index does not extend the deadline")
-	f.note(instant{mono: start}, 7)
-	assert.False(t, f.lagging(late))
+	at := func(index uint64) time.Time { return start.Add(time.Duration(index) * time.Millisecond) }
+	for index := range uint64(10_000) {
+		times.record(index, at(index))
+	}
+	assert.EqualValues(t, 6999, times.overdueIndex(at(10_000)))
+	assert.LessOrEqual(t, len(times.recent), int(diagnosis.MaxLag/applyResolution))
+
+	later := start.Add(time.Hour)
+	times.record(10_000, later)
+	assert.EqualValues(t, 9999, times.overdueIndex(later.Add(diagnosis.MaxLag-1)), "an idle period does not age the next entry")
+	assert.EqualValues(t, 10_000, times.overdueIndex(later.Add(diagnosis.MaxLag+applyResolution)))
+}
+
+func TestLaggingDoesNotFlapNearTheLimit(t *testing.T) {
+	var state lagState
+	start := time.Unix(1, 0)
+	isLagging := func(applied uint64, after time.Duration) bool {
+		state.noteReadIndex(&lockstepv1.ReadIndexReply{Index: 9, OverdueIndex: 7}, applied, start.Add(after))
+		_, is := state.lagging()
+		return is
+	}
+	assert.False(t, isLagging(7, 0))
+	assert.True(t, isLagging(6, 0))
+	assert.True(t, isLagging(7, diagnosis.MaxLag-1))
+	assert.False(t, isLagging(7, diagnosis.MaxLag))
 }

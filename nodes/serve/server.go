@@ -175,6 +175,8 @@ type Server struct {
 	// largeSlots limits how many large replies are prepared at once, and is fair among principals.
 	largeSlots  *fairshare.FairSemaphore
 	proofs      proofs
+	lag         lagState
+	applyTimes  applyTimes
 	statusCache statusCache
 	capacity    capacityCache
 	// searchGroups deduplicates identical searches.
@@ -234,6 +236,7 @@ func (s *Server) Start(raft Raft, cluster Cluster, asker PeerCaller) {
 
 // Applied implements replica.Sink. It sends events and responses to the bound sessions.
 func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
+	s.applyTimes.record(e.Index(), s.clocks.Mono.Now())
 	e.Searched(s.chargeWork)
 	s.noteACL(e)
 	s.routes.Store(e.Routes())

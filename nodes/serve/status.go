@@ -53,6 +53,7 @@ func (s *Server) Status() *lockstepv1.Status {
 		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex, SlowWriteNs: int64(raft.SlowWrite),
 		Digest: fmt.Sprintf("%016x", digest.Sum), DigestIndex: digest.Index,
 		UptimeNs: int64(s.clocks.Boot()) - s.started, Backups: s.backups.Load(),
+		OverdueIndex: s.applyTimes.overdueIndex(s.clocks.Mono.Now()),
 	}
 	if s.certificates != nil {
 		st.Certificates = s.certificates()

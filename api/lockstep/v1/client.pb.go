@@ -10936,6 +10936,9 @@ type Status struct {
 	// The time since the node last confirmed that it was up to date, or since it started. It is 0
 	// while `quorum` is true.
 	LagNs int64 `protobuf:"varint,119,opt,name=lag_ns,json=lagNs,proto3" json:"lag_ns,omitempty"`
+	// The last log index that this node applied at least 3 seconds ago. A follower that has not reached
+	// the leader's value is lagging.
+	OverdueIndex uint64 `protobuf:"varint,146,opt,name=overdue_index,json=overdueIndex,proto3" json:"overdue_index,omitempty"`
 	// Empty unless the node has detected a split brain.
 	SplitBrain []*SplitBrain `protobuf:"bytes,120,rep,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
 	// The value of the node's `federation` setting.
@@ -11250,6 +11253,13 @@ func (x *Status) GetLag() uint64 {
 func (x *Status) GetLagNs() int64 {
 	if x != nil {
 		return x.LagNs
+	}
+	return 0
+}
+
+func (x *Status) GetOverdueIndex() uint64 {
+	if x != nil {
+		return x.OverdueIndex
 	}
 	return 0
 }
@@ -16249,7 +16259,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x16\n" +
 	"\x06advice\x18\x05 \x01(\tR\x06advice\"\v\n" +
-	"\tGetStatus\"\xf4\v\n" +
+	"\tGetStatus\"\x9a\f\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -16294,7 +16304,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06leases\x18p \x01(\x04R\x06leases\x12\"\n" +
 	"\rslow_write_ns\x18q \x01(\x03R\vslowWriteNs\x12\x10\n" +
 	"\x03lag\x18r \x01(\x04R\x03lag\x12\x15\n" +
-	"\x06lag_ns\x18w \x01(\x03R\x05lagNs\x128\n" +
+	"\x06lag_ns\x18w \x01(\x03R\x05lagNs\x12$\n" +
+	"\roverdue_index\x18\x92\x01 \x01(\x04R\foverdueIndex\x128\n" +
 	"\vsplit_brain\x18x \x03(\v2\x17.lockstep.v1.SplitBrainR\n" +
 	"splitBrain\x12\x1f\n" +
 	"\n" +

@@ -526,8 +526,10 @@ func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
 }
 
 type ReadIndexReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// The leader's Status.overdue_index.
+	OverdueIndex  uint64 `protobuf:"varint,2,opt,name=overdue_index,json=overdueIndex,proto3" json:"overdue_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -565,6 +567,13 @@ func (*ReadIndexReply) Descriptor() ([]byte, []int) {
 func (x *ReadIndexReply) GetIndex() uint64 {
 	if x != nil {
 		return x.Index
+	}
+	return 0
+}
+
+func (x *ReadIndexReply) GetOverdueIndex() uint64 {
+	if x != nil {
+		return x.OverdueIndex
 	}
 	return 0
 }
@@ -947,9 +956,10 @@ const file_lockstep_v1_node_proto_rawDesc = "" +
 	"\fConfirmReply\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\x04R\x05nonce\"\x12\n" +
-	"\x10ReadIndexRequest\"&\n" +
+	"\x10ReadIndexRequest\"K\n" +
 	"\x0eReadIndexReply\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"\x12\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12#\n" +
+	"\roverdue_index\x18\x02 \x01(\x04R\foverdueIndex\"\x12\n" +
 	"\x10AbilitiesRequest\"\xc9\x01\n" +
 	"\x0eAbilitiesReply\x12.\n" +
 	"\x13max_cluster_version\x18\x01 \x01(\rR\x11maxClusterVersion\x12=\n" +

@@ -68,6 +68,7 @@ func statusMessage(s *admin.Status) *lockstepv1.Status {
 	m := &lockstepv1.Status{
 		Version: s.Version, ClusterId: s.ClusterID, Term: s.Term, Serving: s.Serving, Quorum: s.Quorum, Problems: s.Problems.Proto(),
 		Position: &lockstepv1.Position{Index: indexOf(s)}, HeartbeatTimeoutNs: int64(s.HeartbeatTimeout), UnreachableVoters: s.UnreachableVoters,
+		OverdueIndex: s.OverdueIndex,
 	}
 	for _, member := range s.Members {
 		m.Members = append(m.Members, &lockstepv1.Member{Node: member.Node})
