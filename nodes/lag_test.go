@@ -6,52 +6,35 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
-	"lockstep/nodes/group/raftwire"
-	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/nodes/nodestest"
 )
 
-// throttledLog is a log with limited throughput, so larger batches do not help it keep up.
-type throttledLog struct {
-	*memstore.Store
-	perEntry atomic.Int64
-}
-
-func (l *throttledLog) StoreLogs(entries []*raft.Log) error {
-	pass(time.Duration(l.perEntry.Load()) * time.Duration(len(entries)))
-	return l.Store.StoreLogs(entries)
-}
-
-// lagCluster is a cluster with one client, in which the follower named slow can be throttled.
+// lagCluster is a cluster with one client, in which syncTime delays the writes of the follower named slow.
 type lagCluster struct {
 	*nodestest.Cluster
 	leader, slow, other string
-	slowLog             *throttledLog
+	syncTime            *atomic.Int64
 	writer              *rawClient
 	operator            *nodestest.Caller
 }
 
 func inLagCluster(t *testing.T, f func(t *testing.T, c *lagCluster)) {
 	t.Helper()
-	logs := map[string]*throttledLog{}
-	cfg := nodestest.Config{Observer: new(nodestest.Meter).Of, Stores: func(name string) raftwire.Stores {
-		logs[name] = &throttledLog{Store: memstore.New()}
-		return raftwire.Stores{Log: logs[name], Stable: logs[name], Snapshots: logs[name]}
-	}}
+	cfg, takes := withSlowLogs()
+	cfg.Observer = new(nodestest.Meter).Of
 	inCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
 		c := &lagCluster{Cluster: cluster, leader: cluster.Leader(), slow: cluster.Followers()[0], other: cluster.Followers()[1]}
 		pass(time.Minute) // let the new cluster write its internal entries
 		for _, name := range c.Names() {
 			require.NoError(t, c.Node(name).Ready())
 		}
-		c.slowLog, c.writer = logs[c.slow], newRawClient(t, cluster, "writer", c.leader)
+		c.syncTime, c.writer = takes[c.slow], newRawClient(t, cluster, "writer", c.leader)
 		network, _ := c.Client("operator")
 		c.operator = nodestest.NewCaller(t, c.Connect(network, c.other))
 		f(t, c)
@@ -66,9 +49,9 @@ func (c *lagCluster) write(entries int, pause time.Duration) {
 	}
 }
 
-// fallBehind leaves the slow follower about 5 s behind, with few entries and many seconds of work.
+// fallBehind leaves the slow follower 7 s behind, with few entries and without a stalled disk.
 func (c *lagCluster) fallBehind() {
-	c.slowLog.perEntry.Store(int64(200 * time.Millisecond))
+	c.syncTime.Store(int64(4 * time.Second))
 	c.write(140, 50*time.Millisecond)
 }
 
@@ -116,7 +99,7 @@ func TestLaggingFollowerIsReportedOnTheFirstCall(t *testing.T) {
 			inLagCluster(t, func(t *testing.T, c *lagCluster) {
 				c.fallBehind()
 				check(t, c)
-				c.slowLog.perEntry.Store(0)
+				c.syncTime.Store(0)
 				pass(time.Minute)
 			})
 		})
@@ -146,20 +129,16 @@ func TestFollowerThatKeepsUpIsNotLagging(t *testing.T) {
 				c.Net().SetLatency(c.slow, near, 150*time.Millisecond)
 			}
 		},
-		"slow syncs": func(c *lagCluster) { c.slowLog.perEntry.Store(int64(time.Second)) },
+		"slow syncs": func(c *lagCluster) { c.syncTime.Store(int64(time.Second)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inLagCluster(t, func(t *testing.T, c *lagCluster) {
 				degrade(c)
-				burst := 2000
-				if name == "slow syncs" {
-					burst = 2
-				}
-				for range 3 {
-					c.write(burst, 0)
+				for range 6 {
+					c.write(1300, time.Millisecond)
 					assert.NoError(t, c.Node(c.slow).Ready())
 					assert.Empty(t, c.failures())
-					pass(2 * time.Second)
+					c.writer.beat()
 				}
 				pass(time.Minute)
 				newRawClient(t, c.Cluster, "late", c.leader)
