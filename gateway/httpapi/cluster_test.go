@@ -1,11 +1,24 @@
 package httpapi
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
+
+func TestPingReturnsPayloadWithoutQuorum(t *testing.T) {
+	withFixture(t, func(t *testing.T, b *fixture) {
+		a := b.user("a", b.Leader())
+		for _, node := range b.Followers() {
+			b.Crash(node)
+		}
+		began, payload := clock.Now(), strings.Repeat("A", 3000)
+		require.Equal(t, payload, a.want("200", "Cluster/Ping", `{"payload":%q}`, payload).field("payload"))
+		require.Zero(t, clock.Since(began))
+	})
+}
 
 func TestMembershipChangeWithStaleVersionIsRejected(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {

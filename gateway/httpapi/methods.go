@@ -129,6 +129,8 @@ func (c *call) respond(ctx context.Context, request proto.Message, responses pro
 		return c.deleteRun(ctx, m)
 	case *lockstepv1.ChangeMember:
 		return c.changeMember(ctx, m)
+	case *lockstepv1.PingRequest:
+		return &lockstepv1.PingResponse{Payload: m.GetPayload()}, nil
 	case *lockstepv1.GetRun:
 		response, err := c.ask(ctx, frameOf(m))
 		return response.GetRunInfo(), err

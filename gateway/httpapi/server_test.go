@@ -117,7 +117,7 @@ func TestAllMethodsAreDescribedAndServed(t *testing.T) {
 		}
 		for _, m := range methods() {
 			require.Contains(t, d.body, `"`+pathOf(m)+`"`)
-			if !m.IsStreamingServer() && m.Parent().Name() != "LeaseService" && m.Name() != "Take" {
+			if !m.IsStreamingServer() && m.Parent().Name() != "LeaseService" && m.Name() != "Take" && m.Name() != "Ping" {
 				require.NotNil(t, frameOf(typeOf(m.Input()).New().Interface()).GetBody(), m.Name())
 			}
 			require.Regexp(t, "^(200|400 )", b.user("a", "n1").send(http.MethodPost, pathOf(m), nil).outcome, m.Name())

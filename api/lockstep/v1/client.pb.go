@@ -11888,6 +11888,97 @@ func (*BackupFrame_Done) isBackupFrame_Body() {}
 
 func (*BackupFrame_Problem) isBackupFrame_Body() {}
 
+type PingRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Arbitrary data. A few kilobytes are enough to detect a network that drops only large packets. A
+	// request of more than 5 KiB requires a permission on any path.
+	Payload       []byte `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PingRequest) Reset() {
+	*x = PingRequest{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PingRequest) ProtoMessage() {}
+
+func (x *PingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
+func (*PingRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+}
+
+func (x *PingRequest) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
+type PingResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The request's payload.
+	Payload       []byte `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PingResponse) Reset() {
+	*x = PingResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PingResponse) ProtoMessage() {}
+
+func (x *PingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PingResponse.ProtoReflect.Descriptor instead.
+func (*PingResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+}
+
+func (x *PingResponse) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
 type FollowRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -11900,7 +11991,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11912,7 +12003,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11925,7 +12016,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -11956,7 +12047,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11968,7 +12059,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11981,7 +12072,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -12051,7 +12142,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12063,7 +12154,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12076,7 +12167,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -12095,7 +12186,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12107,7 +12198,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12120,7 +12211,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -12139,7 +12230,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12151,7 +12242,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12164,7 +12255,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -12183,7 +12274,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12195,7 +12286,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12208,7 +12299,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -12227,7 +12318,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12239,7 +12330,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12252,7 +12343,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -12271,7 +12362,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12283,7 +12374,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12296,7 +12387,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -12319,7 +12410,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12331,7 +12422,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12344,7 +12435,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -12401,7 +12492,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12413,7 +12504,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12426,7 +12517,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -12479,7 +12570,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12491,7 +12582,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12504,7 +12595,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -12523,7 +12614,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12535,7 +12626,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12548,7 +12639,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -12567,7 +12658,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12579,7 +12670,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12592,7 +12683,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -12611,7 +12702,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12623,7 +12714,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12636,7 +12727,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -12655,7 +12746,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12667,7 +12758,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12680,7 +12771,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -12699,7 +12790,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12711,7 +12802,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12724,7 +12815,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -12743,7 +12834,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12755,7 +12846,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12768,7 +12859,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -12787,7 +12878,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12799,7 +12890,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12812,7 +12903,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -12831,7 +12922,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12843,7 +12934,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12856,7 +12947,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -12875,7 +12966,7 @@ type GetLockResponse struct {
 
 func (x *GetLockResponse) Reset() {
 	*x = GetLockResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12887,7 +12978,7 @@ func (x *GetLockResponse) String() string {
 func (*GetLockResponse) ProtoMessage() {}
 
 func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12900,7 +12991,7 @@ func (x *GetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLockResponse.ProtoReflect.Descriptor instead.
 func (*GetLockResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GetLockResponse) GetLockInfo() *LockInfo {
@@ -12919,7 +13010,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12931,7 +13022,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12944,7 +13035,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -12963,7 +13054,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12975,7 +13066,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12988,7 +13079,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -13007,7 +13098,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13019,7 +13110,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13032,7 +13123,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -13051,7 +13142,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13063,7 +13154,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13076,7 +13167,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -13095,7 +13186,7 @@ type GetWaitGraphResponse struct {
 
 func (x *GetWaitGraphResponse) Reset() {
 	*x = GetWaitGraphResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13107,7 +13198,7 @@ func (x *GetWaitGraphResponse) String() string {
 func (*GetWaitGraphResponse) ProtoMessage() {}
 
 func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13120,7 +13211,7 @@ func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
@@ -13139,7 +13230,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13151,7 +13242,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13164,7 +13255,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -13183,7 +13274,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13195,7 +13286,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13208,7 +13299,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -13227,7 +13318,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13239,7 +13330,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13252,7 +13343,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -13271,7 +13362,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13283,7 +13374,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13296,7 +13387,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
@@ -13315,7 +13406,7 @@ type InitClusterResponse struct {
 
 func (x *InitClusterResponse) Reset() {
 	*x = InitClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13327,7 +13418,7 @@ func (x *InitClusterResponse) String() string {
 func (*InitClusterResponse) ProtoMessage() {}
 
 func (x *InitClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13340,7 +13431,7 @@ func (x *InitClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitClusterResponse.ProtoReflect.Descriptor instead.
 func (*InitClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *InitClusterResponse) GetDone() *Done {
@@ -13359,7 +13450,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13371,7 +13462,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13384,7 +13475,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -13403,7 +13494,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13415,7 +13506,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13428,7 +13519,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -13447,7 +13538,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13459,7 +13550,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13472,7 +13563,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -13491,7 +13582,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13503,7 +13594,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13516,7 +13607,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -13535,7 +13626,7 @@ type GetRoutesResponse struct {
 
 func (x *GetRoutesResponse) Reset() {
 	*x = GetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13547,7 +13638,7 @@ func (x *GetRoutesResponse) String() string {
 func (*GetRoutesResponse) ProtoMessage() {}
 
 func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13560,7 +13651,7 @@ func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *GetRoutesResponse) GetRoutes() *Routes {
@@ -13579,7 +13670,7 @@ type GetRangeResponse struct {
 
 func (x *GetRangeResponse) Reset() {
 	*x = GetRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13591,7 +13682,7 @@ func (x *GetRangeResponse) String() string {
 func (*GetRangeResponse) ProtoMessage() {}
 
 func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13604,7 +13695,7 @@ func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
 func (*GetRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *GetRangeResponse) GetRangeState() *RangeState {
@@ -13623,7 +13714,7 @@ type InitRoutesResponse struct {
 
 func (x *InitRoutesResponse) Reset() {
 	*x = InitRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13635,7 +13726,7 @@ func (x *InitRoutesResponse) String() string {
 func (*InitRoutesResponse) ProtoMessage() {}
 
 func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13648,7 +13739,7 @@ func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
 func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *InitRoutesResponse) GetDone() *Done {
@@ -13667,7 +13758,7 @@ type SetClustersResponse struct {
 
 func (x *SetClustersResponse) Reset() {
 	*x = SetClustersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13679,7 +13770,7 @@ func (x *SetClustersResponse) String() string {
 func (*SetClustersResponse) ProtoMessage() {}
 
 func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13692,7 +13783,7 @@ func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
 func (*SetClustersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *SetClustersResponse) GetDone() *Done {
@@ -13711,7 +13802,7 @@ type ActivateClusterResponse struct {
 
 func (x *ActivateClusterResponse) Reset() {
 	*x = ActivateClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13723,7 +13814,7 @@ func (x *ActivateClusterResponse) String() string {
 func (*ActivateClusterResponse) ProtoMessage() {}
 
 func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13736,7 +13827,7 @@ func (x *ActivateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateClusterResponse.ProtoReflect.Descriptor instead.
 func (*ActivateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ActivateClusterResponse) GetDone() *Done {
@@ -13755,7 +13846,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13767,7 +13858,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13780,7 +13871,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -13799,7 +13890,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13811,7 +13902,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13824,7 +13915,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -13843,7 +13934,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13855,7 +13946,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13868,7 +13959,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -13887,7 +13978,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13899,7 +13990,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13912,7 +14003,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -13931,7 +14022,7 @@ type TransferRangeResponse struct {
 
 func (x *TransferRangeResponse) Reset() {
 	*x = TransferRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13943,7 +14034,7 @@ func (x *TransferRangeResponse) String() string {
 func (*TransferRangeResponse) ProtoMessage() {}
 
 func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13956,7 +14047,7 @@ func (x *TransferRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRangeResponse.ProtoReflect.Descriptor instead.
 func (*TransferRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *TransferRangeResponse) GetDone() *Done {
@@ -13975,7 +14066,7 @@ type AcceptRangeResponse struct {
 
 func (x *AcceptRangeResponse) Reset() {
 	*x = AcceptRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13987,7 +14078,7 @@ func (x *AcceptRangeResponse) String() string {
 func (*AcceptRangeResponse) ProtoMessage() {}
 
 func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14000,7 +14091,7 @@ func (x *AcceptRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRangeResponse.ProtoReflect.Descriptor instead.
 func (*AcceptRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *AcceptRangeResponse) GetDone() *Done {
@@ -14021,7 +14112,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14033,7 +14124,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14046,7 +14137,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -14068,7 +14159,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14080,7 +14171,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14093,7 +14184,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -14122,7 +14213,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14134,7 +14225,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14147,7 +14238,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -14187,7 +14278,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14199,7 +14290,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14212,7 +14303,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -14283,7 +14374,7 @@ type RangeState struct {
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14295,7 +14386,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14308,7 +14399,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -14434,7 +14525,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14446,7 +14537,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14459,7 +14550,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -14493,7 +14584,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14505,7 +14596,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14518,7 +14609,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -14567,7 +14658,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14579,7 +14670,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14592,7 +14683,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -14626,7 +14717,7 @@ type ActivateCluster struct {
 
 func (x *ActivateCluster) Reset() {
 	*x = ActivateCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14638,7 +14729,7 @@ func (x *ActivateCluster) String() string {
 func (*ActivateCluster) ProtoMessage() {}
 
 func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14651,7 +14742,7 @@ func (x *ActivateCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateCluster.ProtoReflect.Descriptor instead.
 func (*ActivateCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ActivateCluster) GetHeader() *RequestHeader {
@@ -14693,7 +14784,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14705,7 +14796,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14718,7 +14809,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -14755,7 +14846,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14767,7 +14858,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14780,7 +14871,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{176}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -14835,7 +14926,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14847,7 +14938,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14860,7 +14951,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -14893,7 +14984,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14905,7 +14996,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14918,7 +15009,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{178}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -14962,7 +15053,7 @@ type TransferRange struct {
 
 func (x *TransferRange) Reset() {
 	*x = TransferRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14974,7 +15065,7 @@ func (x *TransferRange) String() string {
 func (*TransferRange) ProtoMessage() {}
 
 func (x *TransferRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14987,7 +15078,7 @@ func (x *TransferRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRange.ProtoReflect.Descriptor instead.
 func (*TransferRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{179}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *TransferRange) GetHeader() *RequestHeader {
@@ -15030,7 +15121,7 @@ type AcceptRange struct {
 
 func (x *AcceptRange) Reset() {
 	*x = AcceptRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15042,7 +15133,7 @@ func (x *AcceptRange) String() string {
 func (*AcceptRange) ProtoMessage() {}
 
 func (x *AcceptRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15055,7 +15146,7 @@ func (x *AcceptRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRange.ProtoReflect.Descriptor instead.
 func (*AcceptRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{180}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *AcceptRange) GetHeader() *RequestHeader {
@@ -15110,7 +15201,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
+	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15122,7 +15213,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[181]
+	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15174,7 +15265,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[182]
+	mi := &file_lockstep_v1_client_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15186,7 +15277,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[182]
+	mi := &file_lockstep_v1_client_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15263,7 +15354,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[183]
+	mi := &file_lockstep_v1_client_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15275,7 +15366,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[183]
+	mi := &file_lockstep_v1_client_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15325,7 +15416,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[184]
+	mi := &file_lockstep_v1_client_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15337,7 +15428,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[184]
+	mi := &file_lockstep_v1_client_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16356,7 +16447,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fH\x00R\x04data\x12\x14\n" +
 	"\x04done\x18\x02 \x01(\bH\x00R\x04done\x120\n" +
 	"\aproblem\x18\x03 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblemB\x06\n" +
-	"\x04body\"L\n" +
+	"\x04body\"'\n" +
+	"\vPingRequest\x12\x18\n" +
+	"\apayload\x18\x01 \x01(\fR\apayload\"(\n" +
+	"\fPingResponse\x12\x18\n" +
+	"\apayload\x18\x01 \x01(\fR\apayload\"L\n" +
 	"\rFollowRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12!\n" +
 	"\fkeepalive_ms\x18\x02 \x01(\rR\vkeepaliveMs\"\xd5\x01\n" +
@@ -16587,9 +16682,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x129\n" +
-	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xca\n" +
-	"\n" +
-	"\x0eClusterService\x12C\n" +
+	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\x87\v\n" +
+	"\x0eClusterService\x12;\n" +
+	"\x04Ping\x12\x18.lockstep.v1.PingRequest\x1a\x19.lockstep.v1.PingResponse\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
 	"\n" +
 	"GetCluster\x12\x17.lockstep.v1.GetCluster\x1a\x1f.lockstep.v1.GetClusterResponse\x12I\n" +
@@ -16626,7 +16721,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 185)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 187)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -16758,108 +16853,110 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*ScheduledBackups)(nil),        // 127: lockstep.v1.ScheduledBackups
 	(*BackupRequest)(nil),           // 128: lockstep.v1.BackupRequest
 	(*BackupFrame)(nil),             // 129: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 130: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 131: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 132: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 133: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),      // 134: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 135: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),      // 136: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 137: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 138: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 139: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 140: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 141: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 142: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 143: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 144: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 145: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 146: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 147: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 148: lockstep.v1.ListRulesResponse
-	(*GetLockResponse)(nil),         // 149: lockstep.v1.GetLockResponse
-	(*ListLocksResponse)(nil),       // 150: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 151: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 152: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 153: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),    // 154: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),         // 155: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 156: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 157: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),      // 158: lockstep.v1.GetClusterResponse
-	(*InitClusterResponse)(nil),     // 159: lockstep.v1.InitClusterResponse
-	(*ListMembersResponse)(nil),     // 160: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 161: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 162: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 163: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),       // 164: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),        // 165: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),      // 166: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),     // 167: lockstep.v1.SetClustersResponse
-	(*ActivateClusterResponse)(nil), // 168: lockstep.v1.ActivateClusterResponse
-	(*SetRoutesResponse)(nil),       // 169: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),          // 170: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),           // 171: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),      // 172: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),   // 173: lockstep.v1.TransferRangeResponse
-	(*AcceptRangeResponse)(nil),     // 174: lockstep.v1.AcceptRangeResponse
-	(*GetRoutes)(nil),               // 175: lockstep.v1.GetRoutes
-	(*Routes)(nil),                  // 176: lockstep.v1.Routes
-	(*Draining)(nil),                // 177: lockstep.v1.Draining
-	(*GetRange)(nil),                // 178: lockstep.v1.GetRange
-	(*RangeState)(nil),              // 179: lockstep.v1.RangeState
-	(*InitRoutes)(nil),              // 180: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),             // 181: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),               // 182: lockstep.v1.SetRoutes
-	(*ActivateCluster)(nil),         // 183: lockstep.v1.ActivateCluster
-	(*Spread)(nil),                  // 184: lockstep.v1.Spread
-	(*Drain)(nil),                   // 185: lockstep.v1.Drain
-	(*Drained)(nil),                 // 186: lockstep.v1.Drained
-	(*CopyValues)(nil),              // 187: lockstep.v1.CopyValues
-	(*TransferRange)(nil),           // 188: lockstep.v1.TransferRange
-	(*AcceptRange)(nil),             // 189: lockstep.v1.AcceptRange
-	(*OpenSession_Outer)(nil),       // 190: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 191: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 192: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 193: lockstep.v1.Cluster.Node
-	(*Member)(nil),                  // 194: lockstep.v1.Member
-	(*Problem)(nil),                 // 195: lockstep.v1.Problem
-	(*TakePermits)(nil),             // 196: lockstep.v1.TakePermits
-	(*ResetLimiter)(nil),            // 197: lockstep.v1.ResetLimiter
-	(*GetRun)(nil),                  // 198: lockstep.v1.GetRun
-	(*StartRun)(nil),                // 199: lockstep.v1.StartRun
-	(*FinishRun)(nil),               // 200: lockstep.v1.FinishRun
-	(*ListRuns)(nil),                // 201: lockstep.v1.ListRuns
-	(*DeleteRun)(nil),               // 202: lockstep.v1.DeleteRun
-	(*Rejection)(nil),               // 203: lockstep.v1.Rejection
-	(*RateDecision)(nil),            // 204: lockstep.v1.RateDecision
-	(*GetRunResponse)(nil),          // 205: lockstep.v1.GetRunResponse
-	(*StartRunResponse)(nil),        // 206: lockstep.v1.StartRunResponse
-	(*FinishRunResponse)(nil),       // 207: lockstep.v1.FinishRunResponse
-	(*ListRunsResponse)(nil),        // 208: lockstep.v1.ListRunsResponse
-	(*Position)(nil),                // 209: lockstep.v1.Position
-	(Mode)(0),                       // 210: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 211: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 212: lockstep.v1.Grant
-	(KeyAction)(0),                  // 213: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 214: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 215: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 216: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),              // 217: lockstep.v1.RouteTable
-	(*Event)(nil),                   // 218: lockstep.v1.Event
-	(*Consistency)(nil),             // 219: lockstep.v1.Consistency
-	(*Lock)(nil),                    // 220: lockstep.v1.Lock
-	(*ReadInfo)(nil),                // 221: lockstep.v1.ReadInfo
-	(Policy)(0),                     // 222: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 223: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 224: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 225: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 226: lockstep.v1.LockDelay
-	(*Attempts)(nil),                // 227: lockstep.v1.Attempts
-	(*Range)(nil),                   // 228: lockstep.v1.Range
-	(RecordKind)(0),                 // 229: lockstep.v1.RecordKind
-	(*CopiedValue)(nil),             // 230: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),        // 231: lockstep.v1.FederatedCluster
+	(*PingRequest)(nil),             // 130: lockstep.v1.PingRequest
+	(*PingResponse)(nil),            // 131: lockstep.v1.PingResponse
+	(*FollowRequest)(nil),           // 132: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 133: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 134: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 135: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),      // 136: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 137: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),      // 138: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 139: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 140: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 141: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 142: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 143: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 144: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 145: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 146: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 147: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 148: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 149: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 150: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),         // 151: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),       // 152: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 153: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),   // 154: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),   // 155: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),    // 156: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),         // 157: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 158: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 159: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),      // 160: lockstep.v1.GetClusterResponse
+	(*InitClusterResponse)(nil),     // 161: lockstep.v1.InitClusterResponse
+	(*ListMembersResponse)(nil),     // 162: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 163: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 164: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 165: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),       // 166: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),        // 167: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),      // 168: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),     // 169: lockstep.v1.SetClustersResponse
+	(*ActivateClusterResponse)(nil), // 170: lockstep.v1.ActivateClusterResponse
+	(*SetRoutesResponse)(nil),       // 171: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),          // 172: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),           // 173: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),      // 174: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),   // 175: lockstep.v1.TransferRangeResponse
+	(*AcceptRangeResponse)(nil),     // 176: lockstep.v1.AcceptRangeResponse
+	(*GetRoutes)(nil),               // 177: lockstep.v1.GetRoutes
+	(*Routes)(nil),                  // 178: lockstep.v1.Routes
+	(*Draining)(nil),                // 179: lockstep.v1.Draining
+	(*GetRange)(nil),                // 180: lockstep.v1.GetRange
+	(*RangeState)(nil),              // 181: lockstep.v1.RangeState
+	(*InitRoutes)(nil),              // 182: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),             // 183: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),               // 184: lockstep.v1.SetRoutes
+	(*ActivateCluster)(nil),         // 185: lockstep.v1.ActivateCluster
+	(*Spread)(nil),                  // 186: lockstep.v1.Spread
+	(*Drain)(nil),                   // 187: lockstep.v1.Drain
+	(*Drained)(nil),                 // 188: lockstep.v1.Drained
+	(*CopyValues)(nil),              // 189: lockstep.v1.CopyValues
+	(*TransferRange)(nil),           // 190: lockstep.v1.TransferRange
+	(*AcceptRange)(nil),             // 191: lockstep.v1.AcceptRange
+	(*OpenSession_Outer)(nil),       // 192: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 193: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 194: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 195: lockstep.v1.Cluster.Node
+	(*Member)(nil),                  // 196: lockstep.v1.Member
+	(*Problem)(nil),                 // 197: lockstep.v1.Problem
+	(*TakePermits)(nil),             // 198: lockstep.v1.TakePermits
+	(*ResetLimiter)(nil),            // 199: lockstep.v1.ResetLimiter
+	(*GetRun)(nil),                  // 200: lockstep.v1.GetRun
+	(*StartRun)(nil),                // 201: lockstep.v1.StartRun
+	(*FinishRun)(nil),               // 202: lockstep.v1.FinishRun
+	(*ListRuns)(nil),                // 203: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),               // 204: lockstep.v1.DeleteRun
+	(*Rejection)(nil),               // 205: lockstep.v1.Rejection
+	(*RateDecision)(nil),            // 206: lockstep.v1.RateDecision
+	(*GetRunResponse)(nil),          // 207: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),        // 208: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),       // 209: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),        // 210: lockstep.v1.ListRunsResponse
+	(*Position)(nil),                // 211: lockstep.v1.Position
+	(Mode)(0),                       // 212: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 213: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 214: lockstep.v1.Grant
+	(KeyAction)(0),                  // 215: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 216: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 217: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 218: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),              // 219: lockstep.v1.RouteTable
+	(*Event)(nil),                   // 220: lockstep.v1.Event
+	(*Consistency)(nil),             // 221: lockstep.v1.Consistency
+	(*Lock)(nil),                    // 222: lockstep.v1.Lock
+	(*ReadInfo)(nil),                // 223: lockstep.v1.ReadInfo
+	(Policy)(0),                     // 224: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 225: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 226: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 227: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 228: lockstep.v1.LockDelay
+	(*Attempts)(nil),                // 229: lockstep.v1.Attempts
+	(*Range)(nil),                   // 230: lockstep.v1.Range
+	(RecordKind)(0),                 // 231: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),             // 232: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),        // 233: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -16867,9 +16964,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	194, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	194, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	195, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	196, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	196, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	197, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -16909,26 +17006,26 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	33,  // 44: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	34,  // 45: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	38,  // 46: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	175, // 47: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	178, // 48: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	180, // 49: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	181, // 50: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	182, // 51: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	183, // 52: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
-	184, // 53: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	185, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	187, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	188, // 56: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
-	189, // 57: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
-	196, // 58: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
-	197, // 59: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
-	198, // 60: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
-	199, // 61: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
-	200, // 62: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
-	201, // 63: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
-	202, // 64: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
-	195, // 65: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	203, // 66: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
+	177, // 47: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	180, // 48: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	182, // 49: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	183, // 50: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	184, // 51: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	185, // 52: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
+	186, // 53: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	187, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	189, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	190, // 56: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
+	191, // 57: lockstep.v1.ClientFrame.accept_range:type_name -> lockstep.v1.AcceptRange
+	198, // 58: lockstep.v1.ClientFrame.take_permits:type_name -> lockstep.v1.TakePermits
+	199, // 59: lockstep.v1.ClientFrame.reset_limiter:type_name -> lockstep.v1.ResetLimiter
+	200, // 60: lockstep.v1.ClientFrame.get_run:type_name -> lockstep.v1.GetRun
+	201, // 61: lockstep.v1.ClientFrame.start_run:type_name -> lockstep.v1.StartRun
+	202, // 62: lockstep.v1.ClientFrame.finish_run:type_name -> lockstep.v1.FinishRun
+	203, // 63: lockstep.v1.ClientFrame.list_runs:type_name -> lockstep.v1.ListRuns
+	204, // 64: lockstep.v1.ClientFrame.delete_run:type_name -> lockstep.v1.DeleteRun
+	197, // 65: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	205, // 66: lockstep.v1.NodeFrame.rejection:type_name -> lockstep.v1.Rejection
 	18,  // 67: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	20,  // 68: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	22,  // 69: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
@@ -16959,147 +17056,147 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	40,  // 94: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
 	36,  // 95: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
 	39,  // 96: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	176, // 97: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	179, // 98: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	186, // 99: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	204, // 100: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
-	205, // 101: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
-	206, // 102: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
-	207, // 103: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
-	208, // 104: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
-	209, // 105: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	190, // 106: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	209, // 107: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	209, // 108: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	178, // 97: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	181, // 98: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	188, // 99: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	206, // 100: lockstep.v1.NodeFrame.rate_decision:type_name -> lockstep.v1.RateDecision
+	207, // 101: lockstep.v1.NodeFrame.run_info:type_name -> lockstep.v1.GetRunResponse
+	208, // 102: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
+	209, // 103: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
+	210, // 104: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
+	211, // 105: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	192, // 106: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	211, // 107: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	211, // 108: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
 	16,  // 109: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	209, // 110: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	211, // 110: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	16,  // 111: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	210, // 112: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	211, // 113: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	212, // 114: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	212, // 115: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	209, // 116: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	209, // 117: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	212, // 112: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	213, // 113: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	214, // 114: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	214, // 115: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	211, // 116: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	211, // 117: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	16,  // 118: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	209, // 119: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	211, // 119: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
 	16,  // 120: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	210, // 121: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	212, // 121: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	16,  // 122: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	210, // 123: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	211, // 124: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	212, // 123: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	213, // 124: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
 	35,  // 125: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	213, // 126: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	215, // 126: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
 	37,  // 127: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	209, // 128: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	212, // 129: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	212, // 130: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	209, // 131: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	211, // 128: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	214, // 129: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	214, // 130: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	211, // 131: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
 	16,  // 132: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	209, // 133: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	211, // 133: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	16,  // 134: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	209, // 135: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	211, // 135: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
 	16,  // 136: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
 	16,  // 137: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 138: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	212, // 139: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	212, // 140: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	209, // 141: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	214, // 142: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	214, // 139: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	214, // 140: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	211, // 141: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	216, // 142: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
 	50,  // 143: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	215, // 144: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	216, // 145: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	209, // 146: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	217, // 144: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	218, // 145: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	211, // 146: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
 	15,  // 147: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
-	212, // 148: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	212, // 149: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	209, // 150: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	214, // 148: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	214, // 149: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	211, // 150: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
 	54,  // 151: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
 	56,  // 152: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
 	3,   // 153: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	209, // 154: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	211, // 154: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
 	59,  // 155: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
 	61,  // 156: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
 	58,  // 157: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	209, // 158: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	211, // 158: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
 	59,  // 159: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
 	64,  // 160: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
 	72,  // 161: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
 	65,  // 162: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
 	66,  // 163: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
 	63,  // 164: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	195, // 165: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	209, // 166: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	217, // 167: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	218, // 168: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	209, // 169: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	197, // 165: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	211, // 166: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	219, // 167: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	220, // 168: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	211, // 169: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
 	4,   // 170: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	209, // 171: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	218, // 172: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	219, // 173: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
-	220, // 174: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	221, // 175: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
-	219, // 176: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	211, // 171: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	220, // 172: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	221, // 173: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
+	222, // 174: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
+	223, // 175: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
+	221, // 176: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
 	71,  // 177: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
 	5,   // 178: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	220, // 179: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	221, // 180: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	214, // 181: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	219, // 182: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	222, // 179: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	223, // 180: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	216, // 181: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	221, // 182: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
 	74,  // 183: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
 	6,   // 184: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	214, // 185: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	221, // 186: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	219, // 187: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	215, // 188: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	221, // 189: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	216, // 185: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	223, // 186: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	221, // 187: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	217, // 188: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	223, // 189: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
 	16,  // 190: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	222, // 191: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	223, // 192: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	219, // 193: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	224, // 194: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	221, // 195: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	219, // 196: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	225, // 197: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	221, // 198: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	219, // 199: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	224, // 191: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	225, // 192: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	221, // 193: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	226, // 194: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	223, // 195: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	221, // 196: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	227, // 197: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	223, // 198: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	221, // 199: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
 	85,  // 200: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	214, // 201: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	221, // 202: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	212, // 203: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	226, // 204: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	216, // 201: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	223, // 202: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	214, // 203: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	228, // 204: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
 	86,  // 205: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	227, // 206: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	215, // 207: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	229, // 206: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	217, // 207: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
 	85,  // 208: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	219, // 209: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	220, // 210: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	224, // 211: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	221, // 209: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	222, // 210: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	226, // 211: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
 	91,  // 212: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	214, // 213: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	221, // 214: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	216, // 213: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	223, // 214: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
 	89,  // 215: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	191, // 216: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	192, // 217: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	193, // 216: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	194, // 217: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
 	90,  // 218: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	215, // 219: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	217, // 219: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
 	92,  // 220: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	210, // 221: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	212, // 222: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	226, // 223: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	215, // 224: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
-	219, // 225: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	212, // 221: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
+	214, // 222: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
+	228, // 223: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
+	217, // 224: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	221, // 225: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
 	101, // 226: lockstep.v1.GetACL.find:type_name -> lockstep.v1.RevokedCertificate
 	99,  // 227: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
 	100, // 228: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
 	101, // 229: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	221, // 230: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	223, // 230: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
 	95,  // 231: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
 	104, // 232: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
 	102, // 233: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
-	219, // 234: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	221, // 234: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
 	98,  // 235: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
 	98,  // 236: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	221, // 237: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	223, // 237: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
 	7,   // 238: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
 	103, // 239: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
 	16,  // 240: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
@@ -17109,18 +17206,18 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	110, // 244: lockstep.v1.ChangeMember.version:type_name -> lockstep.v1.MembershipVersion
 	111, // 245: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
 	110, // 246: lockstep.v1.MemberList.version:type_name -> lockstep.v1.MembershipVersion
-	194, // 247: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	196, // 247: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
 	113, // 248: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
 	113, // 249: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
 	116, // 250: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
 	115, // 251: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
 	113, // 252: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
 	113, // 253: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	193, // 254: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	195, // 254: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
 	119, // 255: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
-	194, // 256: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	194, // 257: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	209, // 258: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	196, // 256: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	196, // 257: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	211, // 258: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
 	127, // 259: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
 	125, // 260: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
 	124, // 261: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
@@ -17128,7 +17225,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	122, // 263: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
 	119, // 264: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
 	126, // 265: lockstep.v1.Certificates.cas:type_name -> lockstep.v1.CA
-	195, // 266: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	197, // 266: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
 	49,  // 267: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
 	67,  // 268: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
 	15,  // 269: lockstep.v1.FollowResponse.response:type_name -> lockstep.v1.NodeFrame
@@ -17166,45 +17263,45 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	109, // 301: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
 	94,  // 302: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
 	22,  // 303: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	176, // 304: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	179, // 305: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	178, // 304: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	181, // 305: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
 	22,  // 306: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
 	22,  // 307: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
 	22,  // 308: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
 	22,  // 309: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
 	22,  // 310: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	186, // 311: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	188, // 311: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
 	22,  // 312: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
 	22,  // 313: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
 	22,  // 314: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
-	219, // 315: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	217, // 316: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	177, // 317: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	228, // 318: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	228, // 319: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	229, // 320: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
-	220, // 321: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	230, // 322: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	221, // 315: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	219, // 316: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	179, // 317: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	230, // 318: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	230, // 319: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	231, // 320: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
+	222, // 321: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	232, // 322: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
 	16,  // 323: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
 	16,  // 324: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	231, // 325: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	231, // 326: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
+	233, // 325: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	233, // 326: lockstep.v1.SetClusters.expected_clusters:type_name -> lockstep.v1.FederatedCluster
 	16,  // 327: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	217, // 328: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	219, // 328: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
 	16,  // 329: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
-	217, // 330: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
+	219, // 330: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
 	16,  // 331: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
 	16,  // 332: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	228, // 333: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	209, // 334: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	230, // 333: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	211, // 334: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
 	16,  // 335: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	228, // 336: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	230, // 337: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	230, // 336: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	232, // 337: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
 	16,  // 338: lockstep.v1.TransferRange.header:type_name -> lockstep.v1.RequestHeader
 	16,  // 339: lockstep.v1.AcceptRange.header:type_name -> lockstep.v1.RequestHeader
-	228, // 340: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
-	212, // 341: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	194, // 342: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	230, // 340: lockstep.v1.AcceptRange.range:type_name -> lockstep.v1.Range
+	214, // 341: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	196, // 342: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
 	121, // 343: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
 	17,  // 344: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
 	19,  // 345: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
@@ -17212,7 +17309,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	53,  // 347: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
 	48,  // 348: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
 	73,  // 349: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	130, // 350: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	132, // 350: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
 	23,  // 351: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
 	28,  // 352: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
 	29,  // 353: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
@@ -17233,73 +17330,75 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	87,  // 368: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
 	112, // 369: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
 	60,  // 370: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.WatchSet
-	120, // 371: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	117, // 372: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	106, // 373: lockstep.v1.ClusterService.InitCluster:input_type -> lockstep.v1.InitCluster
-	107, // 374: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	108, // 375: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	93,  // 376: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	105, // 377: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	175, // 378: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	178, // 379: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	180, // 380: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	181, // 381: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	183, // 382: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
-	182, // 383: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	184, // 384: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	185, // 385: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	187, // 386: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	188, // 387: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
-	189, // 388: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
-	128, // 389: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	132, // 390: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	133, // 391: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	134, // 392: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	135, // 393: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	136, // 394: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	137, // 395: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	131, // 396: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	138, // 397: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	139, // 398: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	140, // 399: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	141, // 400: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	142, // 401: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	143, // 402: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	144, // 403: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	145, // 404: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	146, // 405: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	147, // 406: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	148, // 407: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	149, // 408: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
-	150, // 409: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	151, // 410: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	152, // 411: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	153, // 412: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	154, // 413: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	155, // 414: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	156, // 415: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 416: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	157, // 417: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	158, // 418: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	159, // 419: lockstep.v1.ClusterService.InitCluster:output_type -> lockstep.v1.InitClusterResponse
-	160, // 420: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	161, // 421: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	162, // 422: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	163, // 423: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	164, // 424: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	165, // 425: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	166, // 426: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	167, // 427: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	168, // 428: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
-	169, // 429: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	170, // 430: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	171, // 431: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	172, // 432: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	173, // 433: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
-	174, // 434: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
-	129, // 435: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	390, // [390:436] is the sub-list for method output_type
-	344, // [344:390] is the sub-list for method input_type
+	130, // 371: lockstep.v1.ClusterService.Ping:input_type -> lockstep.v1.PingRequest
+	120, // 372: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	117, // 373: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	106, // 374: lockstep.v1.ClusterService.InitCluster:input_type -> lockstep.v1.InitCluster
+	107, // 375: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	108, // 376: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 377: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	105, // 378: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	177, // 379: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	180, // 380: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	182, // 381: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	183, // 382: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	185, // 383: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
+	184, // 384: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	186, // 385: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	187, // 386: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	189, // 387: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	190, // 388: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
+	191, // 389: lockstep.v1.ClusterService.AcceptRange:input_type -> lockstep.v1.AcceptRange
+	128, // 390: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	134, // 391: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	135, // 392: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	136, // 393: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	137, // 394: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	138, // 395: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	139, // 396: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	133, // 397: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	140, // 398: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	141, // 399: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	142, // 400: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	143, // 401: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	144, // 402: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	145, // 403: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	146, // 404: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	147, // 405: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	148, // 406: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	149, // 407: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	150, // 408: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	151, // 409: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
+	152, // 410: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	153, // 411: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	154, // 412: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	155, // 413: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	156, // 414: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	157, // 415: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	158, // 416: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 417: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	131, // 418: lockstep.v1.ClusterService.Ping:output_type -> lockstep.v1.PingResponse
+	159, // 419: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	160, // 420: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	161, // 421: lockstep.v1.ClusterService.InitCluster:output_type -> lockstep.v1.InitClusterResponse
+	162, // 422: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	163, // 423: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	164, // 424: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	165, // 425: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	166, // 426: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	167, // 427: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	168, // 428: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	169, // 429: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	170, // 430: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
+	171, // 431: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	172, // 432: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	173, // 433: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	174, // 434: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	175, // 435: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
+	176, // 436: lockstep.v1.ClusterService.AcceptRange:output_type -> lockstep.v1.AcceptRangeResponse
+	129, // 437: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	391, // [391:438] is the sub-list for method output_type
+	344, // [344:391] is the sub-list for method input_type
 	344, // [344:344] is the sub-list for extension type_name
 	344, // [344:344] is the sub-list for extension extendee
 	0,   // [0:344] is the sub-list for field type_name
@@ -17435,16 +17534,16 @@ func file_lockstep_v1_client_proto_init() {
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[122].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[124].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Response)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[129].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[131].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[130].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[132].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -17454,7 +17553,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   185,
+			NumMessages:   187,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
