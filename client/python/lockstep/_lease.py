@@ -92,11 +92,12 @@ class LeaseRequest(Claim):
             await self.holding.changed.wait(min((now() - self.began) / 4, self._ttl / 4, _MAX_POLL_INTERVAL))
             return
         link.blocking_waits += 1
+        retry_at = now() + _TICK
         try:
             with suppress(Unavailable):
                 self.holding.add(await link.attempt("LeaseService/Acquire", self._body(poll=False), self.terms.trace_header, _BLOCK_FOR))
                 return
-            await sleep(_TICK)
+            await sleep(retry_at - now())
         finally:
             link.blocking_waits -= 1
 

@@ -24,10 +24,15 @@ RPC_TIMEOUT = 3.0  # a node itself retries for 2 s
 CONNECTIONS = 6
 """The connection pool size. Heartbeats and streams don't count toward it."""
 SUSPECT_AFTER = 0.75
+_IDLE_PATIENCE = 2.0  # long-running requests, such as watches, are expected to be idle
 _PROBE_EVERY = 0.2
 _HEAD_START = 0.1
 _STATUS_LASTS = 30.0
 _IDLE_LASTS = 20.0
+_PING_AFTER = 0.7  # longer than a session stream's keepalive interval
+_PING_TIMEOUT = 0.5
+_PING = {"payload": "A" * 3000}  # fills a packet in each direction, because some networks drop only large ones
+_MIN_BYPASS = 10.0  # keeps an unreliable link from causing constant switching
 
 _random = random.Random()  # the program may have seeded the global one
 
@@ -38,8 +43,9 @@ class _Node:
         self.idle: list[Connection] = []
         self.busy: set[Connection] = set()
         self.failure: Exception | None = None
-        self.probing = False
-        self.probed_at = self.answered_at = -math.inf
+        self.probing = self.pinging = False
+        self.probed_at = self.answered_at = self.pinged_at = -math.inf
+        self.bypassed_at: float | None = None  # set from a missed ping until a later one succeeds
         self.leads_in = 0  # the last term in which it reported being leader, or 0
 
     def close_idle(self) -> None:
@@ -144,6 +150,8 @@ class Link:
                 self.breaker.served()
             return answer
         except (OSError, ValueError, Unavailable) as error:
+            if timeout > RPC_TIMEOUT and isinstance(error, TimeoutError):  # the normal end of a long poll
+                raise Unavailable(self.describe()) from None
             raise self._failed(node, error) from None
         finally:
             self._put_back(node, connection)
@@ -151,7 +159,7 @@ class Link:
     async def stream(self, method: str, request: Json, headers: str, timeout: float) -> Stream:
         """Opens a stream, which fails after `timeout` seconds without a message."""
         node = await self._choose()
-        connection = self._take(node, timeout)
+        connection = self._take(node, timeout, _PING_AFTER if timeout <= RPC_TIMEOUT else _IDLE_PATIENCE)
         stream = Stream(connection, lambda error: self._failed(node, error), lambda: self._put_back(node, connection))
         try:
             await self._open(node, connection)
@@ -199,21 +207,22 @@ class Link:
                 return Unavailable(self.describe())
         return ConfigError("check the endpoints and the certificates: " + "; ".join(f"{node.address}: {node.failure}" for node in nodes))
 
-    def _take(self, node: _Node, timeout: float) -> Connection:
+    def _take(self, node: _Node, timeout: float, ping_after: float = _PING_AFTER) -> Connection:
         while node.idle and now() - node.idle[0].used_at > _IDLE_LASTS:
             node.idle.pop(0).close()
         while node.idle and not node.idle[-1].is_trusted():
             node.idle.pop().close()
         connection = node.idle.pop() if node.idle else Connection(self.loop, self._config, self._certificates)
         node.busy.add(connection)
-        # Long-running requests, such as watches, are expected to be idle.
-        patience = SUSPECT_AFTER if timeout <= RPC_TIMEOUT else 2.0
+        patience = SUSPECT_AFTER if timeout <= RPC_TIMEOUT else _IDLE_PATIENCE
 
         def on_silence(seconds: float) -> None:
             if timeout <= RPC_TIMEOUT and seconds >= patience and self._node in (node, None):
                 self.breaker.suspect(seconds)
             if node is self._node and min(seconds, now() - node.answered_at) >= patience:
                 self._search()
+            if node is self._node and min(seconds, now() - node.pinged_at) >= ping_after:
+                self.loop.spawn(self._ping(node))
 
         connection.timeout, connection.on_silence = timeout, on_silence
         return connection
@@ -238,6 +247,38 @@ class Link:
                 node.close_idle()  # behind a balancer, new connections may reach another node
                 self._search()
         return self._diagnosis()
+
+    async def _ping(self, node: _Node) -> None:
+        """Tells an unreachable node from a slow cluster. Unlike a status request, a ping does not wait for a quorum."""
+        if node.pinging:
+            return
+        node.pinging, node.pinged_at = True, now()
+        with suppress(OSError, ValueError, Error):  # other requests report these errors
+            connection = self._take(node, RPC_TIMEOUT)
+            connection.on_silence = lambda seconds: self._bypass(node, seconds)
+            try:
+                await self._open(node, connection)
+                await connection.post("ClusterService/Ping", _PING, "")
+            finally:
+                self._put_back(node, connection)
+            if node.bypassed_at is not None:
+                node.bypassed_at = None
+                if self._node and node.leads_in > self._node.leads_in:
+                    self._move(node)
+        node.pinging = False
+
+    def _bypass(self, node: _Node, seconds: float) -> None:
+        """Leaves a node whose ping is overdue, but only for one that has responded since the ping was sent."""
+        if node is not self._node:
+            return
+        others = [other for other in self._nodes.values() if other is not node]
+        usable = [other for other in others if other.answered_at > node.pinged_at and not other.failure and other.bypassed_at is None]
+        if usable and seconds >= _PING_TIMEOUT:
+            node.bypassed_at = now()
+            self._move(max(usable, key=lambda other: other.leads_in))
+            return
+        for other in others:
+            self.loop.spawn(self._probe(other))
 
     def _search(self) -> None:
         if not self._searching and self._nodes:
@@ -294,8 +335,11 @@ class Link:
         if leader and not node.leads_in:
             self.loop.spawn(self._probe(leader))
             await sleep(_HEAD_START)
+        if node.bypassed_at is not None and now() - node.bypassed_at >= _MIN_BYPASS:
+            self.loop.spawn(self._ping(node))
         current = self._node
-        if not current or node.leads_in > current.leads_in or (current.failure and not _is_busy(current.failure) and not node.failure):
+        is_better = current and node.leads_in > current.leads_in and node.bypassed_at is None
+        if not current or is_better or (current.failure and not _is_busy(current.failure) and not node.failure):
             self._move(node)
         if self.federated:
             self._on_status(self)

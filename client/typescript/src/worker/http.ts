@@ -175,14 +175,20 @@ export class Connections {
       if (silentMs >= exchange.timeoutMs) sent.destroy(new Error("request timed out"));
       else exchange.onSilence(silentMs);
     }, TICK_MS);
+    const resetSilence = () => {
+      silentMs = 0;
+      timer.refresh();
+    };
+    sent.once("socket", (socket) => {
+      if (!sent.reusedSocket) socket.once("connect", resetSilence).once("secureConnect", resetSilence);
+    });
     try {
       const response = await new Promise<IncomingMessage>((resolve, reject) => sent.on("error", reject).on("response", resolve).end(body));
       if (response.statusCode !== 200) throw await rejection(response);
       for await (const part of response) {
         silentMs = -Infinity;
         yield part;
-        silentMs = 0;
-        timer.refresh();
+        resetSilence();
       }
     } finally {
       clearInterval(timer);

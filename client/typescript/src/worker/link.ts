@@ -12,10 +12,15 @@ import { Semaphore, Signal } from "./signal.js";
 
 export const RPC_TIMEOUT_MS = 3000; // a node itself retries for 2 s
 const SUSPECT_AFTER_MS = 750;
+const IDLE_PATIENCE_MS = 2000; // long-running requests, such as watches, are expected to be idle
 const PROBE_EVERY_MS = 200;
 const HEAD_START_MS = 100;
 const MAX_LONG_POLLS = 4;
 const STATUS_LASTS_MS = 30_000;
+const PING_AFTER_MS = 700; // longer than a session stream's keepalive interval
+const PING_TIMEOUT_MS = 500;
+const PING = { payload: "A".repeat(3000) }; // fills a packet in each direction, because some networks drop only large ones
+const MIN_BYPASS_MS = 10_000; // keeps an unreliable link from causing constant switching
 
 export type Wanted = () => boolean;
 
@@ -24,6 +29,10 @@ class Node extends Connections {
   probing = false;
   probedAt = -Infinity;
   answeredAt = -Infinity;
+  pinging = false;
+  pingedAt = -Infinity;
+  /** Set from a missed ping until a later one succeeds. */
+  bypassedAt?: number;
   /** The last term in which the node reported being leader, or 0. */
   leadsIn = 0;
 }
@@ -163,9 +172,11 @@ export class Link {
 
   /** Sends a long poll. Returns no result after `ms`, after a failure, or if too many are open. */
   async longPoll(method: string, body: Json, ms: number): Promise<Json> {
-    if (!this.#node || this.#longPolls >= MAX_LONG_POLLS) return undefined;
+    const node = this.#node;
+    if (!node || this.#longPolls >= MAX_LONG_POLLS) return undefined;
     this.#longPolls++;
-    const response = await this.#node.post({ method, body, timeoutMs: ms, onSilence() {} }).catch(() => {});
+    const onSilence = (silentMs: number) => this.#pingIfDue(node, silentMs, PING_AFTER_MS);
+    const response = await node.post({ method, body, timeoutMs: ms, onSilence }).catch(() => onSilence(ms));
     this.#longPolls--;
     return response;
   }
@@ -193,11 +204,12 @@ export class Link {
   }
 
   #exchange(node: Node, request: Omit<Exchange, "onSilence">): Exchange {
-    // Long-running requests, such as watches, are expected to be idle.
-    const patience = request.timeoutMs <= RPC_TIMEOUT_MS ? SUSPECT_AFTER_MS : 2000;
+    const isPrompt = request.timeoutMs <= RPC_TIMEOUT_MS;
+    const patience = isPrompt ? SUSPECT_AFTER_MS : IDLE_PATIENCE_MS;
     const onSilence = (ms: number) => {
-      if (request.timeoutMs <= RPC_TIMEOUT_MS && ms >= patience && node === (this.#node ?? node)) this.breaker.suspect(ms);
+      if (isPrompt && ms >= patience && node === (this.#node ?? node)) this.breaker.suspect(ms);
       if (node === this.#node && Math.min(ms, now() - node.answeredAt) >= patience) void this.#search();
+      this.#pingIfDue(node, ms, isPrompt ? PING_AFTER_MS : IDLE_PATIENCE_MS);
     };
     return { ...request, onSilence };
   }
@@ -239,6 +251,38 @@ export class Link {
       void this.#search();
     }
     return this.#diagnosis();
+  }
+
+  #pingIfDue(node: Node, silentMs: number, afterMs: number): void {
+    if (node === this.#node && Math.min(silentMs, now() - node.pingedAt) >= afterMs) void this.#ping(node);
+  }
+
+  /** Tells an unreachable node from a slow cluster. Unlike a status request, a ping does not wait for a quorum. */
+  async #ping(node: Node): Promise<void> {
+    if (this.#closed || node.pinging) return;
+    node.pinging = true;
+    node.pingedAt = now();
+    const onSilence = (ms: number) => this.#bypass(node, ms);
+    const request = { method: "ClusterService/Ping", body: PING, timeoutMs: RPC_TIMEOUT_MS, onSilence };
+    const response = await node.post(request).catch(() => {}); // other requests report these errors
+    node.pinging = false;
+    if (!response || node.bypassedAt === undefined) return;
+    node.bypassedAt = undefined;
+    if (this.#node && node.leadsIn > this.#node.leadsIn) this.#move(node);
+  }
+
+  /** Leaves a node whose ping is overdue, but only for one that has responded since the ping was sent. */
+  #bypass(node: Node, silentMs: number): void {
+    if (node !== this.#node) return;
+    const others = this.#nodes.filter((other) => other !== node);
+    const usable = others.filter((other) => other.answeredAt > node.pingedAt && !other.failure && other.bypassedAt === undefined);
+    const [best] = usable.sort((a, b) => b.leadsIn - a.leadsIn);
+    if (best && silentMs >= PING_TIMEOUT_MS) {
+      node.bypassedAt = now();
+      this.#move(best);
+      return;
+    }
+    for (const other of others) void this.#probe(other);
   }
 
   /** Finds the leader without blocking requests. Probes the other nodes unless the current node quickly confirms leadership. */
@@ -289,7 +333,9 @@ export class Link {
       void this.#probe(leader);
       await sleep(HEAD_START_MS);
     }
-    if (!this.#node || node.leadsIn > this.#node.leadsIn || (isDown(this.#node) && !node.failure)) this.#move(node);
+    if (node.bypassedAt !== undefined && now() - node.bypassedAt >= MIN_BYPASS_MS) void this.#ping(node);
+    const isBetter = this.#node && node.leadsIn > this.#node.leadsIn && node.bypassedAt === undefined;
+    if (!this.#node || isBetter || (isDown(this.#node) && !node.failure)) this.#move(node);
   }
 
   #know(addresses: readonly string[]): void {

@@ -1,0 +1,102 @@
+//go:build unix
+
+package conformance
+
+import (
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/internal/testenv"
+)
+
+// linkFault gives the smallest size, in bytes, that is dropped in each direction. 0 drops nothing.
+type linkFault struct{ toNode, toClient int64 }
+
+// faultyLink is a TCP proxy for one node. After a drop, a connection delivers nothing more in that
+// direction, because the retransmissions would be dropped too.
+type faultyLink struct {
+	address          string
+	toNode, toClient atomic.Int64
+}
+
+func newFaultyLink(t *testing.T, target string) *faultyLink {
+	t.Helper()
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = listener.Close() })
+	l := &faultyLink{address: listener.Addr().String()}
+	go func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			node, err := new(net.Dialer).DialContext(t.Context(), "tcp", target)
+			if err != nil {
+				_ = client.Close()
+				continue
+			}
+			go forwardUntilDrop(node, client, &l.toNode)
+			go forwardUntilDrop(client, node, &l.toClient)
+		}
+	}()
+	return l
+}
+
+func (l *faultyLink) inject(f linkFault) {
+	l.toNode.Store(f.toNode)
+	l.toClient.Store(f.toClient)
+}
+
+func forwardUntilDrop(to, from net.Conn, minDropped *atomic.Int64) {
+	defer to.Close()
+	buffer := make([]byte, 64<<10)
+	for {
+		n, err := from.Read(buffer)
+		if err != nil {
+			return
+		}
+		if limit := minDropped.Load(); limit > 0 && int64(n) >= limit {
+			_, _ = io.Copy(io.Discard, from)
+			return
+		}
+		_, _ = to.Write(buffer[:n]) // the other direction detects a closed connection
+	}
+}
+
+// The leader stays in office, so the client has to use a follower. The calls' timeout is shorter than
+// the time limit for one attempt, so the client cannot wait for an attempt to fail.
+func TestClientBypassesFailedLinkToLeader(t *testing.T) {
+	testenv.Slow(t, "starts a cluster for each fault")
+	t.Parallel()
+	const fullPacket = 1400
+	for name, fault := range map[string]linkFault{
+		"requests":        {toNode: 1},
+		"responses":       {toClient: 1},
+		"large-requests":  {toNode: fullPacket},
+		"large-responses": {toClient: fullPacket},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runOn(t, 3, func(s *scenario) {
+				leader := s.cluster.WaitLeader(s.T)
+				link, followers := newFaultyLink(s.T, leader.Address), s.cluster.Followers(leader)
+				endpoints := strings.Join([]string{link.address, followers[0].Address, followers[1].Address}, ",")
+				c := s.open("timeout=2.8", "LOCKSTEP_ENDPOINTS="+endpoints, "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_TRANSPORT=tcp")
+				holder, waiter := c.Hold("lock /a"), c.Start("lock /a")
+				s.awaitWaiters("/a", 1)
+
+				link.inject(fault)
+				value := strings.Repeat("x", 3000)
+				c.Do("set /value value=%s", value)
+				require.Equal(s, value, c.Do("get /value"))
+				holder.Release()
+				waiter.Held().Release()
+			})
+		})
+	}
+}
