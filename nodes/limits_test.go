@@ -24,11 +24,14 @@ func TestOutcomeUnknownAfterLeaderLoss(t *testing.T) {
 		c.Isolate(leader)
 		first, err := g.ops.Send(g.acquireFrame("/a", 0, 0))
 		require.NoError(t, err)
-		sleep(c, time.Millisecond)
-		second, err := g.ops.Send(g.acquireFrame("/b", 0, 0))
-		require.NoError(t, err)
+		var last <-chan *lockstepv1.NodeFrame
+		for i := range 150 { // more than can be in flight
+			sleep(c, 2*time.Millisecond)
+			last, err = g.ops.Send(g.acquireFrame(fmt.Sprint("/b", i), 0, 0))
+			require.NoError(t, err)
+		}
 		assert.Equal(t, lockstepv1.Code_CODE_UNKNOWN_OUTCOME, (<-first).GetProblem().GetCode(), "it may be in the log of the others")
-		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, (<-second).GetProblem().GetCode(), "it certainly is in no log")
+		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, (<-last).GetProblem().GetCode(), "it certainly is in no log")
 		<-g.ops.Done()
 	})
 }
