@@ -14,20 +14,22 @@ const (
 	aimLeader   = "leader"
 	aimFollower = "follower"
 	aimAny      = "any"
+	// aimFastFollower prefers a follower without a disk fault.
+	aimFastFollower = "fast-follower"
 )
 
 // nodeAim returns the field that selects the target node.
 func nodeAim(at *string, fallback string) planfield.Field {
 	return planfield.Word{
 		At: at, Fallback: fallback, Valid: checkNodeAim,
-		Samples:  []string{aimLeader, aimFollower, aimAny, "n2"},
+		Samples:  []string{aimLeader, aimFollower, aimFastFollower, aimAny, "n2"},
 		Probable: []string{aimLeader, aimFollower, aimAny},
 	}.Named("who")
 }
 
 func checkNodeAim(s string) error {
-	if s != aimLeader && s != aimFollower && s != aimAny && !Numbered(s, 'n') {
-		return fmt.Errorf("%q is not leader, follower, any, or a node such as n1", s)
+	if s != aimLeader && s != aimFollower && s != aimFastFollower && s != aimAny && !Numbered(s, 'n') {
+		return fmt.Errorf("%q is not leader, follower, fast-follower, any, or a node such as n1", s)
 	}
 	return nil
 }
@@ -55,6 +57,11 @@ func (in *Injection) aim(at string, among []string) (string, error) {
 		among = slices.DeleteFunc(among, func(name string) bool { return name != leader })
 	case aimFollower:
 		among = except(among, leader)
+	case aimFastFollower:
+		among = except(among, leader)
+		if fast := slices.DeleteFunc(slices.Clone(among), in.ongoing.hasDiskFault); len(fast) > 0 {
+			among = fast
+		}
 	case aimAny:
 		if slices.Contains(among, in.subject) {
 			among = []string{in.subject}

@@ -68,6 +68,13 @@ func (o *Ongoing) ownDisk(node string) bool {
 	return o.soundLocked(node)
 }
 
+// hasDiskFault reports whether a node's disk is slow, stalled, failing or full.
+func (o *Ongoing) hasDiskFault(node string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.disks.held(node)
+}
+
 func (o *Ongoing) soundLocked(node string) bool {
 	return !o.lost[node] && !o.retired[node] && !o.contents.held(node)
 }

@@ -99,6 +99,18 @@ func TestAimsAreResolvedWhenTheFaultBegins(t *testing.T) {
 	assert.Equal(t, "clients=yes", news[0].Parameters)
 }
 
+func TestFastFollowerHasNoDiskFault(t *testing.T) {
+	for _, c := range []struct{ slow, fast string }{{"n2", "n3"}, {"n3", "n2"}} {
+		_, news := played(t, `
+			plan 2
+			set duration=20s
+			fault 1 at=1s for=9s slow-disk who=`+c.slow+`
+			fault 2 at=3s for=1s crash who=fast-follower
+		`, nil, nil)
+		assert.Equal(t, []string{c.fast}, news[1].Injected)
+	}
+}
+
 func TestExitedProcessesAreRestarted(t *testing.T) {
 	target, _ := played(t, `
 		plan 2

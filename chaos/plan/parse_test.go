@@ -106,7 +106,7 @@ func TestParseErrorsIncludePositionAndHint(t *testing.T) {
 		"nothing":             {"", `the first line must be "plan 2"`},
 		"a line that is long": {"plan 2\n" + strings.Repeat("x", 5000), "after line 1"},
 		"a flag":              {"plan 2\nfault 1 partition shape=isolate clients=maybe", `"maybe" is not one of yes, no`},
-		"an aim":              {"plan 2\nfault 1 crash who=boss", `"boss" is not leader, follower, any, or a node such as n1`},
+		"an aim":              {"plan 2\nfault 1 crash who=boss", `"boss" is not leader, follower, fast-follower, any, or a node such as n1`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Parse(c.text)
