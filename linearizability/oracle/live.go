@@ -21,7 +21,7 @@ const minStall = 20 * time.Second
 
 // checkLive reports work that the healed nodes and clients have not finished by the end of the run.
 func checkLive(log *history.Log) Assessment {
-	l := livenessState{open: map[uint64]opened{}, granted: map[string]history.Line{}}
+	l := livenessState{open: map[uint64]opened{}, granted: map[string]history.Line{}, sessions: map[uint64]history.Sent{}}
 	if h := log.Header(); h.Target == history.TargetSim {
 		l.maxStall = max(h.SettleWithin/4, minStall)
 	}
@@ -33,6 +33,10 @@ func checkLive(log *history.Log) Assessment {
 		case history.Return:
 			l.grant(line, e)
 			delete(l.open, e.Op)
+		case history.Sent:
+			l.sessions[e.Session] = e
+		case history.Entry:
+			l.checkExpiries(line, e)
 		case history.Process:
 			l.fate(e)
 		case history.Phase:
@@ -55,6 +59,8 @@ type livenessState struct {
 	// the latest grant of each client.
 	within  time.Duration
 	granted map[string]history.Line
+	// sessions holds the latest acknowledgment for each session whose client has not crashed.
+	sessions map[uint64]history.Sent
 	// progress is the last event at which the recovery made progress or no healed client was waiting.
 	progress history.Line
 	maxStall time.Duration
@@ -97,6 +103,7 @@ func (l *livenessState) fate(e history.Process) {
 		return
 	}
 	delete(l.granted, e.Name)
+	maps.DeleteFunc(l.sessions, func(_ uint64, s history.Sent) bool { return s.Client == e.Name })
 	maps.DeleteFunc(l.open, func(_ uint64, o opened) bool { return o.call.Client == e.Name })
 }
 
@@ -108,6 +115,15 @@ func (l *livenessState) grant(line history.Line, e history.Return) {
 	}
 	l.gap(o.call.Client, line)
 	l.granted[o.call.Client] = line
+}
+
+// checkExpiries checks that a session survives if its TTL covers the longest permitted outage.
+func (l *livenessState) checkExpiries(line history.Line, e history.Entry) {
+	for _, c := range e.Changes {
+		if s := l.sessions[c.Session]; c.Kind == history.ChangeSessionExpired && l.within > 0 && s.TTL >= l.within {
+			l.broke([]uint64{line.Seq}, "session %d of %s expired, although its client was running", c.Session, s.Client)
+		}
+	}
 }
 
 func (l *livenessState) gap(client string, now history.Line) {

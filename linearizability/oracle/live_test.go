@@ -129,3 +129,27 @@ func TestLiveChecksTimeAfterLastGrant(t *testing.T) {
 	r.record(history.Phase{Name: history.PhaseSettled})
 	r.breaks(oracle.Live, "c1 acquired no lock for 2")
 }
+
+func TestLiveChecksThatSessionsSurvive(t *testing.T) {
+	opened := history.Sent{Client: "c1", Session: 7, TTL: 10 * time.Second}
+	expired := history.Entry{Changes: []history.Change{{Kind: history.ChangeSessionExpired, Session: 7}}}
+	for name, c := range map[string]struct {
+		within   time.Duration
+		crashed  string
+		findings int
+	}{
+		"the TTL covers the outage": {10 * time.Second, "n1", 1},
+		"the TTL is too short":      {11 * time.Second, "n1", 0},
+		"the client has crashed":    {10 * time.Second, "c1", 0},
+		"no bound is set":           {0, "n1", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			safety := history.Phase{Name: history.PhaseSafety, GrantWithin: c.within}
+			var log history.Log
+			for i, e := range []history.Event{history.Header{}, safety, opened, crash(c.crashed), expired} {
+				log.Lines = append(log.Lines, history.Line{Seq: uint64(i + 1), Event: e})
+			}
+			assert.Len(t, oracle.Live.Check(&log).Findings, c.findings)
+		})
+	}
+}
