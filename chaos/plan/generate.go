@@ -55,10 +55,13 @@ const (
 	SceneRatesBeyond Scene = 5
 	// SceneFederation moves ranges between two or three clusters.
 	SceneFederation Scene = 6
+	// SceneDegraded fails a minority of a cluster that has slow disks or distant nodes, and limits the
+	// recovery time.
+	SceneDegraded Scene = 7
 )
 
 var scenes = []string{
-	SceneMixed: "mixed", SceneIdle: "idle", SceneLoad: "load",
+	SceneMixed: "mixed", SceneIdle: "idle", SceneLoad: "load", SceneDegraded: "degraded",
 	SceneRatesAtBound: "rates-at-bound", SceneRatesBeyond: "rates-beyond", SceneFederation: "federation",
 }
 
@@ -94,6 +97,8 @@ func Generate(seed uint64, limits Limits) Plan {
 		d.rates(2 * fault.Bound)
 	case SceneFederation:
 		d.federation()
+	case SceneDegraded:
+		d.degraded()
 	}
 	d.network()
 	if limits.Duration > 0 {

@@ -108,8 +108,8 @@ func (s *Settings) makeViable() {
 	}
 	// A TLS handshake over TCP takes three round trips.
 	s.HandshakeTimeout = max(s.HandshakeTimeout, 8*(s.Latency+s.Jitter))
-	// Only one entry is in flight at a time, so slow commits need larger batches to keep sessions alive
-	// under load.
+	// The number of entries in flight is limited, so slow commits need larger batches to keep sessions
+	// alive under load.
 	s.BatchCommands = max(s.BatchCommands, int(minCommands*s.entryTime()/time.Second))
 }
 

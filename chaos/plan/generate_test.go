@@ -23,7 +23,7 @@ import (
 func genLimits() *rapid.Generator[Limits] {
 	return rapid.Custom(func(t *rapid.T) Limits {
 		return Limits{
-			Scene:      rapid.SampledFrom([]Scene{0, 1, 2, 3, 4, 5, SceneFederation}).Draw(t, "scene"),
+			Scene:      rapid.SampledFrom([]Scene{0, 1, 2, 3, 4, 5, SceneFederation, SceneDegraded}).Draw(t, "scene"),
 			Duration:   rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
 			Can:        fault.Capabilities(rapid.Uint64().Draw(t, "can")) & fault.AllCapabilities,
 			Transport:  Transport(rapid.IntRange(0, 4).Draw(t, "transport")),
@@ -179,7 +179,7 @@ func TestSwarmCoversEverything(t *testing.T) {
 		case "watches-per-stream", "max-connections":
 			continue // determined by the workload
 		case "grant-within":
-			continue // only for handwritten plans
+			continue // only for SceneDegraded and handwritten plans
 		}
 		assert.NotZero(t, settings[f.Name], "%s is never unusual", f.Name)
 	}
@@ -253,6 +253,29 @@ func TestScenes(t *testing.T) {
 	}
 	_, err := ParseScene("mixd")
 	assert.ErrorContains(t, err, `did you mean "mixed"?`)
+}
+
+// The limits must imply the recovery times that the documentation promises.
+func TestDegradedOutageMeetsTargets(t *testing.T) {
+	s := DefaultSettings()
+	s.SyncTime = 2 * time.Millisecond
+	assert.LessOrEqual(t, s.degradedOutage(200*time.Millisecond, false /* needsElection */), 2*time.Second)
+	assert.LessOrEqual(t, s.degradedOutage(400*time.Millisecond, true /* needsElection */), 10*time.Second)
+	s.Latency = 150 * time.Millisecond
+	assert.LessOrEqual(t, s.degradedOutage(time.Second, true /* needsElection */), 25*time.Second)
+}
+
+func TestDegradationOutlastsRecovery(t *testing.T) {
+	for seed := range uint64(100) {
+		p := Generate(seed, Limits{Scene: SceneDegraded})
+		require.NotEmpty(t, p.Faults, "seed %d", seed)
+		for _, f := range p.Faults {
+			assert.Greater(t, p.Settings.Duration, f.At+p.Settings.GrantWithin, "seed %d", seed)
+			if f.Kind() == "slow-disk" {
+				assert.Greater(t, f.At+f.For, p.Settings.Duration, "seed %d", seed)
+			}
+		}
+	}
 }
 
 func TestPlansRespectTargetLimits(t *testing.T) {

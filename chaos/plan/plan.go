@@ -163,6 +163,9 @@ func (p Plan) Admits(k fault.Kind) bool {
 	if p.Settings.Federated() { // federations use few other kinds
 		return k.Needs.Has(fault.CanFederate)
 	}
+	if p.Settings.GrantWithin > 0 { // the limit only holds for the plan's own faults
+		return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind() == k.Name })
+	}
 	hasPairs := slices.ContainsFunc(p.Faults, func(f Fault) bool {
 		return f.On != 0 && f.On != fault.EventRush && f.On.IsStep() == k.On.IsStep()
 	})

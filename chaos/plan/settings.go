@@ -16,7 +16,7 @@ type Settings struct {
 	// LiveWithin is the time allowed for all work to finish after healing.
 	LiveWithin time.Duration
 	// GrantWithin is the longest a client may go without a grant during the safety phase. It is zero
-	// unless the clients continuously request free locks.
+	// unless the clients continuously request free locks. A session with at least this TTL must not expire.
 	GrantWithin time.Duration
 	// CoreClients is the number of client processes to heal at the end of the run. It must be at least 1.
 	CoreClients int

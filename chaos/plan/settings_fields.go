@@ -10,6 +10,9 @@ import (
 	"lockstep/chaos/tinylimits"
 )
 
+// grantWithin is the name of Settings.GrantWithin in a plan.
+const grantWithin = "grant-within"
+
 // DefaultSettings returns a cluster of three nodes with production settings on a local network.
 func DefaultSettings() Settings {
 	var s Settings
@@ -35,7 +38,7 @@ func (s *Settings) commonFields() []planfield.Field {
 		planfield.Duration("live-within", &s.LiveWithin, sec, time.Hour, minute),
 		planfield.Count("core-clients", &s.CoreClients, 1, 64, 2),
 		planfield.Count("principals", &s.Principals, 1, 8, 1),
-		planfield.Duration("grant-within", &s.GrantWithin, 0, minute, 0),
+		planfield.Duration(grantWithin, &s.GrantWithin, 0, minute, 0),
 		planfield.Duration("restart-after", &s.RestartAfter, 10*ms, minute, sec),
 
 		planfield.Count("clusters", &s.Clusters, 1, len(clusterNames), 1),

@@ -224,8 +224,12 @@ func (s *shrinker) values() {
 // simplify tries simpler values for field j of decision i, and reports whether the plan still fails
 // with any of them.
 func (s *shrinker) simplify(i, j int) bool {
+	field := s.best.decisions()[i].fields()[j]
+	if field.Name == grantWithin {
+		return false // a lower limit would fail without the bug
+	}
 	var candidates []Plan
-	for _, text := range s.best.decisions()[i].fields()[j].Simpler() {
+	for _, text := range field.Simpler() {
 		p := s.best.Clone()
 		if p.decisions()[i].fields()[j].Set(text) == nil {
 			candidates = append(candidates, p)

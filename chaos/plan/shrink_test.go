@@ -145,3 +145,10 @@ func TestShrinkDropsEventsThatDoNotMatter(t *testing.T) {
 	}, Budget{Runs: 100})
 	assert.Equal(t, []string{"fault 1 on=quorum-check depose how=freeze"}, small.Decisions())
 }
+
+func TestShrinkKeepsGrantLimit(t *testing.T) {
+	p, err := Parse("plan 2\nset grant-within=9s\n")
+	require.NoError(t, err)
+	small := Shrink(t.Context(), p, needing("set grant-within="), Budget{Runs: 100})
+	assert.Equal(t, 9*time.Second, small.Settings.GrantWithin)
+}

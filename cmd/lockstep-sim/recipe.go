@@ -86,7 +86,7 @@ func checkNames(cmd *cobra.Command, flag string, words, of []string) error {
 
 func scenes() []string {
 	var names []string
-	for s := plan.SceneMixed; s <= plan.SceneFederation; s++ {
+	for s := plan.SceneMixed; s <= plan.SceneDegraded; s++ {
 		names = append(names, s.String())
 	}
 	return names

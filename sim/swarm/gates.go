@@ -31,10 +31,10 @@ func (r *Report) missingCoverage(cfg Config) []string {
 	r.checkFaults(cfg, say)
 	mixed := cfg.mixed() && !cfg.Limits.Calm
 	missing := slices.DeleteFunc(r.Unreached(), func(mark string) bool { return slices.Contains(cfg.OptionalMarks, mark) })
-	if len(missing) > 0 && (cfg.Coverage || mixed && len(r.Runs)-r.federations >= enoughForMarks) {
+	if len(missing) > 0 && (cfg.Coverage || mixed && r.mixedRuns >= enoughForMarks) {
 		say("%d marks were not reached in %d runs: %s", len(missing), len(r.Runs), strings.Join(missing, "; "))
 	}
-	if idle := r.idleRules(); len(idle) > 0 && (cfg.Coverage || mixed && len(r.Runs)-r.federations >= enoughForMarks) {
+	if idle := r.idleRules(); len(idle) > 0 && (cfg.Coverage || mixed && r.mixedRuns >= enoughForMarks) {
 		say("these rules never applied in %d runs: %s", len(r.Runs), strings.Join(idle, ", "))
 	}
 	if idle := r.idleOracles(cfg); len(idle) > 0 && (cfg.Coverage || mixed && len(r.Runs) >= enoughForAll) {

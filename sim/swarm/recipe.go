@@ -29,9 +29,9 @@ func transportOf(seed uint64) plan.Transport {
 	return cmp.Or([transportCycle]plan.Transport{0: plan.Auto, 4: plan.TCP, 8: plan.QUIC}[seed%transportCycle], plan.Plain)
 }
 
-// Seeds that equal federatedSeed modulo transportCycle generate a federation, unless the recipe
-// restricts plan generation.
-const federatedSeed = 9
+// Seeds with these values modulo transportCycle generate a federation or a degraded cluster, unless
+// the recipe restricts plan generation.
+const federatedSeed, degradedSeed = 9, 13
 
 // narrows reports whether the recipe restricts anything besides duration and transport.
 func (r Recipe) narrows() bool {
@@ -48,6 +48,9 @@ func (r Recipe) Generate(seed uint64) plan.Plan {
 	}
 	if seed%transportCycle == federatedSeed && !r.narrows() {
 		limits.Scene = plan.SceneFederation
+	}
+	if seed%transportCycle == degradedSeed && !r.narrows() && limits.Duration == 0 { // the scene sets its own duration
+		limits.Scene = plan.SceneDegraded
 	}
 	limits.Can = cmp.Or(limits.Can, limits.Transport.Can())
 	return plan.Generate(seed, limits)

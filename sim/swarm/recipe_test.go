@@ -91,3 +91,9 @@ func TestOneSeedOfEachCycleDrawsAFederation(t *testing.T) {
 	}
 	assert.False(t, Recipe{Limits: plan.Limits{Kinds: []string{"crash"}}}.Generate(9).Settings.Federated())
 }
+
+func TestOneSeedOfEachCycleDegradesTheCluster(t *testing.T) {
+	for seed := range uint64(2 * transportCycle) {
+		assert.Equal(t, seed == 13 || seed == 29, Recipe{}.Generate(seed).Settings.GrantWithin > 0, "seed %d", seed)
+	}
+}

@@ -52,8 +52,9 @@ type Report struct {
 	TimelineSeed uint64 `json:"timeline_seed,omitzero"`
 
 	recipe Recipe
-	// federations counts the runs with several clusters.
+	// federations counts the runs with several clusters, and mixedRuns those of plan.SceneMixed.
 	federations int
+	mixedRuns   int
 	kinds       map[string]*KindTally
 	marks       map[string]*MarkTally
 	checks      map[string]*OracleTally
@@ -119,6 +120,8 @@ func (r *Report) add(i int, run Run, j *checker.Result, cfg Config) {
 	}
 	if j.Plan.Settings.Federated() {
 		r.federations++
+	} else if j.Plan.Settings.GrantWithin == 0 {
+		r.mixedRuns++
 	}
 	r.Counts.Add(run.Counts)
 	r.Virtual += run.Virtual

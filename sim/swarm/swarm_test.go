@@ -326,7 +326,7 @@ func TestGates(t *testing.T) {
 		{"few seeds prove nothing", chance, 20, never("pause-leader"), ""},
 		{"no expiries", chance, 10, func(j *checker.Result, _ int) { j.Counts.Expiries = 0 }, "no session expired"},
 		{"few grants", chance, 10, func(j *checker.Result, _ int) { j.Counts.Grants = 2 }, "20 grants in total"},
-		{"a mark that is never reached", chance, 320, unmarked, "1 marks were not reached in 320 runs: " + first}, // 20 are federations
+		{"a mark that is never reached", chance, 344, unmarked, "1 marks were not reached in 344 runs: " + first}, // 302 are mixed
 		{"few seeds miss marks", chance, 20, unmarked, ""},
 		{"an oracle that compares nothing", chance, 10, idle, "watches performed no checks in 10 runs"},
 		{"everything is covered", budget, 2000, nil, ""},
