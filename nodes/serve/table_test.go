@@ -49,6 +49,9 @@ func TestServicesAndRowsAgree(t *testing.T) {
 				streamed = append(streamed, method.Name())
 				continue
 			}
+			if method.Name() == "Ping" {
+				continue // the HTTP gateway responds to it, and QUIC has its own pings
+			}
 			methods[method.Input().FullName()]++
 			assert.Equal(t, method.Name(), method.Input().Name())
 			for k := range method.Output().Fields().Len() {
