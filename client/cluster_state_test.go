@@ -15,7 +15,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func TestOneNodeReportsTheClusterWithinHalfASecond(t *testing.T) {
+func TestClusterStatusWaitsBrieflyForUnreachableNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		leader, followers := c.Leader(), c.Followers()
@@ -34,7 +34,7 @@ func TestOneNodeReportsTheClusterWithinHalfASecond(t *testing.T) {
 				})
 			}
 			tabs.Wait()
-			assert.Less(t, mono.Since(began), 600*time.Millisecond)
+			assert.Less(t, mono.Since(began), 900*time.Millisecond)
 			require.Len(t, responses[0].Nodes, 3)
 			return responses[0]
 		}

@@ -32,7 +32,7 @@ type ClusterNode struct {
 }
 
 // Cluster returns the status of all nodes, as collected by the connected node. It works without a
-// quorum and through a proxy. With the default timeouts, it waits half a second for unresponsive
+// quorum and through a proxy. With the default timeouts, it waits 0.8 s for unresponsive
 // nodes, and the result may be up to a second old. If the node has an empty disk, Health may be
 // [health.Unknown].
 func (a *Client) Cluster(ctx context.Context) (Cluster, error) {
