@@ -29,8 +29,8 @@ VARIABLES
     applied,  \* by leader: the length of the log that its engine has applied
     own,      \* by leader: the index of the first entry of its term, or 0 if not known
     leadership,   \* by leader: the term in which its leadership began, or 0
-    handed,   \* by leader: the entry passed to Raft, with the number of reads that had arrived
-              \* before it, and its index once committed
+    handed,   \* by leader: the entries in flight, oldest first, each with the number of reads that
+              \* had arrived before it, and its index once committed
     arrived,  \* by leader: how many reads have arrived in its leadership
     rounds,   \* by leader: for each quorum check, the number of reads that had arrived and the
               \* commit index when it began
@@ -42,7 +42,6 @@ vars == << term, led, length, known, applied, own, leadership, handed, arrived, 
            waiting, answers >>
 
 None == 1000
-Nothing == [arrived |-> None, at |-> 0]
 Leads(n) == led[term[n]] = n
 InLeadership(n) == leadership[n] = term[n] /\ Leads(n)
 
@@ -54,7 +53,7 @@ Init ==
     /\ applied = [n \in Leaders |-> IF n = 1 THEN 1 ELSE 0]
     /\ own = [n \in Leaders |-> IF n = 1 THEN 1 ELSE 0]
     /\ leadership = [n \in Leaders |-> IF n = 1 THEN 1 ELSE 0]
-    /\ handed = [n \in Leaders |-> Nothing]
+    /\ handed = [n \in Leaders |-> << >>]
     /\ arrived = [n \in Leaders |-> 0]
     /\ rounds = [n \in Leaders |-> << >>]
     /\ answered = [n \in Leaders |-> [v \in Voters |-> 0]]
@@ -72,7 +71,7 @@ Elect(n, Q) ==
     /\ n \in Q
     /\ term' = [v \in Voters |-> IF v \in Q THEN 1 + Len(led) ELSE term[v]]
     /\ led' = Append(led, n)
-    /\ handed' = [handed EXCEPT ![n] = Nothing]
+    /\ handed' = [handed EXCEPT ![n] = << >>]
     /\ own' = [own EXCEPT ![n] = 0]
     /\ leadership' = [leadership EXCEPT ![n] = IF Mutant = "noOwnEntry" THEN 1 + Len(led) ELSE 0]
     /\ arrived' = [arrived EXCEPT ![n] = 0]
@@ -81,35 +80,36 @@ Elect(n, Q) ==
     /\ waiting' = {r \in waiting : r.node # n}
     /\ UNCHANGED << length, known, applied, answers >>
 
-\* n passes an entry to Raft. After an election this is BecomeLeader.
+Uncommitted(n) == {k \in 1..Len(handed[n]) : handed[n][k].at = 0}
+
+\* n passes an entry to Raft without waiting for earlier ones. After an election this is BecomeLeader.
 Hand(n) ==
     /\ Leads(n)
-    /\ handed[n] = Nothing
-    /\ length < MaxLog
-    /\ handed' = [handed EXCEPT ![n] = [arrived |-> arrived[n], at |-> 0]]
+    /\ length + Cardinality(Uncommitted(n)) < MaxLog
+    /\ handed' = [handed EXCEPT ![n] = Append(@, [arrived |-> arrived[n], at |-> 0])]
     /\ UNCHANGED << term, led, length, known, applied, own, leadership, arrived, rounds, answered,
                     waiting, answers >>
 
-\* Only the node that was elected last has the support of a majority.
+\* Only the node that was elected last has the support of a majority. Entries commit in order.
 Commit(n) ==
     /\ term[n] = Len(led) /\ Leads(n)
-    /\ handed[n] # Nothing /\ handed[n].at = 0
+    /\ Uncommitted(n) # {}
     /\ length' = length + 1
-    /\ handed' = [handed EXCEPT ![n].at = length + 1]
+    /\ handed' = [handed EXCEPT ![n][Len(handed[n]) - Cardinality(Uncommitted(n)) + 1].at = length + 1]
     /\ UNCHANGED << term, led, known, applied, own, leadership, arrived, rounds, answered, waiting, answers >>
 
-\* n learns of the commit, possibly after it was deposed. The commit has the same effect as
-\* a quorum check that began when the entry was passed to Raft.
+\* n learns that its oldest entry has committed, possibly after it was deposed. The commit has the
+\* same effect as a quorum check that began when the entry was passed to Raft.
 Proves(n, r) == /\ r.node = n /\ r.index = None
                 /\ leadership[n] = term[n]
-                /\ r.number <= handed[n].arrived \/ Mutant = "commitServesLater"
+                /\ r.number <= handed[n][1].arrived \/ Mutant = "commitServesLater"
 LearnOfCommit(n) ==
     /\ Leads(n)
-    /\ handed[n].at # 0
-    /\ known' = [known EXCEPT ![n] = handed[n].at]
-    /\ handed' = [handed EXCEPT ![n] = Nothing]
-    /\ waiting' = {IF Proves(n, r) THEN [r EXCEPT !.index = handed[n].at] ELSE r : r \in waiting}
-    /\ own' = [own EXCEPT ![n] = IF @ = 0 THEN handed[n].at ELSE @]
+    /\ Len(handed[n]) > Cardinality(Uncommitted(n))
+    /\ known' = [known EXCEPT ![n] = handed[n][1].at]
+    /\ handed' = [handed EXCEPT ![n] = Tail(@)]
+    /\ waiting' = {IF Proves(n, r) THEN [r EXCEPT !.index = handed[n][1].at] ELSE r : r \in waiting}
+    /\ own' = [own EXCEPT ![n] = IF @ = 0 THEN handed[n][1].at ELSE @]
     /\ UNCHANGED << term, led, length, applied, leadership, arrived, rounds, answered, answers >>
 
 \* n applies all entries that it knows are committed. Its leadership starts when it applies
