@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lockstep/internal/diagnosis"
 	"lockstep/nodes/group/raftwire"
 )
 
@@ -25,7 +26,7 @@ func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
 	pace := poller{node: n, raft: raft, interval: diskCheckInterval, wake: n.identity.Load().AddressRequests()}
 	saved := n.deps.Clocks.Mono.Now()
 	var committed uint64
-	var retryAddresses time.Time
+	var committedAt, retryAddresses time.Time
 	versions := versionMonitor{node: n}
 	for pace.wait(ctx) {
 		n.identity.Load().Proceed()
@@ -36,8 +37,12 @@ func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
 				retryAddresses = n.deps.Clocks.Mono.Now().Add(addressRetryPause)
 			}
 		}
-		committed = raft.CommitIndex()
 		now := n.deps.Clocks.Mono.Now()
+		// A distant member always trails a busy log, so it gets time to reach a fixed index (Ongaro,
+		// Consensus: Bridging Theory and Practice, section 4.2.1).
+		if !raft.Leading() || committed < raft.MembersIndex() || now.Sub(committedAt) >= diagnosis.MaxLag {
+			committed, committedAt = raft.CommitIndex(), now
+		}
 		pace.spent = now.Sub(saved)
 		if pace.spent >= identitySaveInterval {
 			n.identity.Load().Save()
@@ -74,8 +79,8 @@ func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 	}
 }
 
-// nextStep returns the next configuration change to make for m, or nil if there is none. committed is the commit
-// index at the previous check. A member has caught up once it has stored all entries up to that index.
+// nextStep returns the next configuration change to make for m, or nil if there is none. committed is a recent
+// commit index. A member has caught up once it has stored all entries up to that index.
 //
 // When replacing a live voter, the new member is promoted first. When replacing a dead voter, the old
 // one is removed first. This order never reduces the cluster's fault tolerance.
