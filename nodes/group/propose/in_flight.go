@@ -15,10 +15,10 @@ import (
 // (Ongaro, Consensus: Bridging Theory and Practice, section 10.2.2).
 
 const (
-	// maxEntriesInFlight and maxBatchesInFlight limit the entries in flight, the latter in multiples of
-	// Config.BatchBytes. Other commands stay in the queue, where they can be canceled or overtaken by an expiry.
+	// maxEntriesInFlight and Config.BatchBytes limit the entries in flight. Other commands stay in the
+	// queue, where they can be canceled or overtaken by an expiry. More bytes would only wait for a slow
+	// link, and make the leader's commits look slow.
 	maxEntriesInFlight = 64
-	maxBatchesInFlight = 4
 	// Overlapping entries are spread over the round trip, so that a burst does not use up the limit. They
 	// are minSpacing apart, or the age of the oldest one divided by entriesPerRoundTrip if that is longer.
 	minSpacing          = time.Millisecond
@@ -70,7 +70,7 @@ func (p *Proposer) hasCapacity() bool {
 		}
 		bytes += e.bytes
 	}
-	return len(p.inFlight) < maxEntriesInFlight && bytes < maxBatchesInFlight*p.cfg.BatchBytes
+	return len(p.inFlight) < maxEntriesInFlight && bytes < p.cfg.BatchBytes
 }
 
 // entrySpacing returns the minimum time between overlapping entries. An entry must be in flight.
