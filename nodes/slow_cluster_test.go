@@ -17,6 +17,7 @@ import (
 	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
+	"lockstep/transport/simnet"
 )
 
 // slowStable is a stable store that takes two syncs per write, as bbolt does.
@@ -34,6 +35,8 @@ type slowCluster struct {
 	roles  []string
 	client transport.Network
 	leases atomic.Int64
+	// leaseData is attached to each lease, to make writes larger.
+	leaseData []byte
 }
 
 // inSlowCluster runs f on a cluster with one node for each sync time. The leader gets the first one.
@@ -69,7 +72,9 @@ func inSlowCluster(t *testing.T, roundTrip time.Duration, syncs []time.Duration,
 func (c *slowCluster) acquireLease(caller *nodestest.Caller) (isGranted bool) {
 	path := fmt.Sprintf("/lease/%020d", c.leases.Add(1))
 	response, _ := caller.Call(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{
-		AcquireLease: &lockstepv1.AcquireLease{Secret: []byte(path), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, HoldNs: int64(time.Hour)},
+		AcquireLease: &lockstepv1.AcquireLease{
+			Secret: []byte(path), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, HoldNs: int64(time.Hour), Data: c.leaseData,
+		},
 	}})
 	return response.GetLeased() != nil
 }
@@ -218,4 +223,58 @@ func TestSlowClusterRecovers(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestDistantMemberIsPromotedUnderLoad(t *testing.T) {
+	const roundTrip = 300 * time.Millisecond
+	inSlowCluster(t, roundTrip, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+		c.Prepare(nodestest.Extra{Host: "n4"})
+		eachLink(c.Names(), c.Names(), func(from, to string) { c.Net().SetLatency(from, to, roundTrip/2) })
+		c.Restart("n4")
+		leader := c.connectTo(t, c.roles[0])
+		defer startCalls(20*time.Millisecond, func() { c.acquireLease(leader) })()
+		pass(3 * time.Second)
+		require.NoError(t, c.Node(c.roles[0]).Add(t.Context(), "n4", c.Address("n4")))
+		pass(10 * time.Second)
+		assert.True(t, slices.ContainsFunc(c.Node(c.roles[0]).Members(), func(s raftwire.Server) bool { return s.Node == "n4" && s.Voter }))
+	})
+}
+
+func TestFollowerCatchesUpOverSlowLink(t *testing.T) {
+	inSlowCluster(t, 0, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+		leader, follower := c.connectTo(t, c.roles[0]), c.roles[2]
+		c.Isolate(follower)
+		c.leaseData = make([]byte, 900)
+		stop := startCalls(time.Millisecond, func() { c.acquireLease(leader) })
+		pass(time.Second)
+		stop()
+		pass(30 * time.Second) // the pipeline fails
+		c.Net().HealAll()
+		c.Net().SetLink(c.roles[0], follower, simnet.Quality{Bandwidth: 64 << 10})
+		lastIndex := c.Node(c.roles[0]).Stats().Raft.LastIndex
+		pass(time.Minute)
+		assert.GreaterOrEqual(t, c.Node(follower).Stats().Raft.LastIndex, lastIndex)
+	})
+}
+
+func TestLeaderStaysWhileWritesSaturateItsLinks(t *testing.T) {
+	inSlowCluster(t, 0, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+		eachLink(c.roles, c.roles, func(from, to string) {
+			c.Net().SetLink(from, to, simnet.Quality{Latency: 15 * time.Millisecond, Bandwidth: 768 << 10})
+		})
+		leader, term := c.connectTo(t, c.roles[0]), c.Node(c.roles[0]).Status().GetTerm()
+		c.leaseData = make([]byte, 900)
+		began := mono.Now()
+		var writers sync.WaitGroup
+		for range 1500 {
+			writers.Go(func() {
+				for mono.Since(began) < 15*time.Second && c.acquireLease(leader) {
+					pass(time.Millisecond)
+				}
+			})
+			pass(time.Millisecond / 2)
+		}
+		writers.Wait()
+		assert.Equal(t, term, c.Node(c.Leader()).Status().GetTerm())
+	})
 }

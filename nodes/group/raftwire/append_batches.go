@@ -2,6 +2,7 @@ package raftwire
 
 import (
 	"context"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -75,13 +76,26 @@ func (t *Transport) fillAppend(request *raft.AppendEntriesRequest) {
 		bytes += len(e.Data) + len(e.Extensions)
 	}
 	last := min(running.LastIndex(), request.PrevLogEntry+uint64(t.cfg.MaxAppendEntries))
-	for index := request.PrevLogEntry + uint64(len(request.Entries)) + 1; index <= last && bytes < filledAppendBytes; index++ {
+	maxBytes := filledAppendBytes >> t.fillHalvings.Load()
+	for index := request.PrevLogEntry + uint64(len(request.Entries)) + 1; index <= last && bytes < maxBytes; index++ {
 		e := new(raft.Log)
 		if t.dispatcher.log.GetLog(index, e) != nil {
 			return
 		}
 		request.Entries = append(request.Entries, e)
 		bytes += len(e.Data) + len(e.Extensions)
+	}
+}
+
+// adjustFillSize keeps filled appends small enough for a slow link to deliver within AppendTimeout. As
+// in TCP slow start, the size drops after a failure and doubles after each prompt response.
+func (t *Transport) adjustFillSize(request *raft.AppendEntriesRequest, took time.Duration, err error) {
+	switch {
+	case len(request.Entries) < raftAppendEntries:
+	case err != nil:
+		t.fillHalvings.Store(maxFillHalvings)
+	case took < t.cfg.AppendTimeout/4:
+		t.fillHalvings.Store(max(0, t.fillHalvings.Load()-1))
 	}
 }
 

@@ -42,6 +42,8 @@ type Transport struct {
 	onHeartbeat func(term uint64)
 	// transferring counts in-progress Raft.Transfer calls. Pipelines do not go idle while it is nonzero.
 	transferring atomic.Int64
+	// fillHalvings reduces the size of the appends that fillAppend builds, while a link is too slow for them.
+	fillHalvings atomic.Int32
 	// resigned is the last term for which Raft.Resign was called, or 0.
 	resigned atomic.Uint64
 	// life is canceled by Close.
@@ -104,7 +106,10 @@ func (t *Transport) AppendEntries(
 	if err := t.peers.Await(ctx, string(id)); err != nil {
 		return fmt.Errorf("raftwire: %w", err)
 	}
-	if err := t.pool.call(call{string(id), classAppend, t.cfg.AppendTimeout}, encode, response); err != nil {
+	began := t.clock.Now()
+	err := t.pool.call(call{string(id), classAppend, t.cfg.AppendTimeout}, encode, response)
+	t.adjustFillSize(request, t.clock.Since(began), err)
+	if err != nil {
 		return err
 	}
 	t.stored(string(id), request, response)
