@@ -35,6 +35,8 @@ type slowCluster struct {
 	roles  []string
 	client transport.Network
 	leases atomic.Int64
+	// syncTimes holds each node's sync time in nanoseconds.
+	syncTimes map[string]*atomic.Int64
 	// leaseData is attached to each lease, to make writes larger.
 	leaseData []byte
 }
@@ -49,7 +51,7 @@ func inSlowCluster(t *testing.T, roundTrip time.Duration, syncs []time.Duration,
 		return raftwire.Stores{Log: disk, Stable: slowStable{disk}, Snapshots: disk.Store}
 	}}
 	inCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
-		c := &slowCluster{Cluster: cluster}
+		c := &slowCluster{Cluster: cluster, syncTimes: takes}
 		c.Leader()
 		pass(3 * time.Second)
 		c.roles = append([]string{c.Leader()}, c.Followers()...)
@@ -277,4 +279,25 @@ func TestLeaderStaysWhileWritesSaturateItsLinks(t *testing.T) {
 		writers.Wait()
 		assert.Equal(t, term, c.Node(c.Leader()).Status().GetTerm())
 	})
+}
+
+// A slow voter keeps reporting its pending vote to the winner, which must not extend the transfer timeout.
+func TestFailedTransferAfterSlowVoteIsAbandoned(t *testing.T) {
+	for offset := time.Duration(0); offset < 200*time.Millisecond; offset += 20 * time.Millisecond {
+		t.Run(offset.String(), func(t *testing.T) {
+			inSlowCluster(t, time.Millisecond, []time.Duration{0, 0, 0, 0, time.Second}, func(t *testing.T, c *slowCluster) {
+				c.Isolate(c.roles[0])
+				c.Await("a new leader", func() bool { return c.Leading() != "" && c.Leading() != c.roles[0] })
+				leader := c.Leading()
+				c.Net().HealAll()
+				target := slices.DeleteFunc(slices.Clone(c.roles[1:4]), func(name string) bool { return name == leader })[0]
+				pass(400*time.Millisecond + offset)
+				c.syncTimes[target].Store(int64(25 * time.Millisecond))
+				mono.AfterFunc(20*time.Millisecond, func() { c.Isolate(target) }) // while it writes its own vote
+				began := mono.Now()
+				_ = c.Node(leader).HandOver(t.Context(), leader, target) // fails, unless the target is elected in time
+				assert.Less(t, mono.Since(began), 3*time.Second)
+			})
+		})
+	}
 }

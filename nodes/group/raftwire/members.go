@@ -148,6 +148,9 @@ func (r *Raft) Campaign() error {
 func (r *Raft) Transfer(ctx context.Context, node string) error {
 	r.transport.transferring.Add(1)
 	defer r.transport.transferring.Add(-1)
+	if r.raft.State() == raft.Leader {
+		r.transport.dispatcher.election.endPause()
+	}
 	if node == "" {
 		return r.ask(ctx, func() raft.Future { return r.raft.LeadershipTransfer() })
 	}

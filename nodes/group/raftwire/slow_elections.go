@@ -70,10 +70,24 @@ func (e *electionTimer) winsTie(other *raft.RequestPreVoteRequest) bool {
 func (e *electionTimer) restartTimeout() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	running := e.raft.Load()
+	if running != nil && running.State() == raft.Leader {
+		return // a slow voter is still reporting on the election that this node has won
+	}
 	if !e.isPaused {
 		e.isPaused = true
 		e.setTimeout(pausedTimeout)
 		e.scheduleResume()
+	}
+}
+
+// endPause restores the election timeout, which Raft also uses as the time limit for a leadership transfer.
+func (e *electionTimer) endPause() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.isPaused {
+		e.isPaused = false
+		e.setTimeout(e.cfg.ElectionTimeout)
 	}
 }
 
@@ -91,10 +105,7 @@ func (e *electionTimer) scheduleResume() {
 			e.scheduleResume()
 			return
 		}
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		e.isPaused = false
-		e.setTimeout(e.cfg.ElectionTimeout)
+		e.endPause()
 	})
 }
 
