@@ -15,9 +15,9 @@ import (
 // (Ongaro, Consensus: Bridging Theory and Practice, section 10.2.2).
 
 const (
-	// maxEntriesInFlight and Config.BatchBytes limit the entries in flight. Other commands stay in the
-	// queue, where they can be canceled or overtaken by an expiry. More bytes would only wait for a slow
-	// link, and make the leader's commits look slow.
+	// maxEntriesInFlight and half of Config.BatchBytes limit the entries in flight. Other commands stay in
+	// the queue, where they can be canceled or overtaken by an expiry. An entry behind a full batch would
+	// only wait for a slow link, and make the leader's commits look slow.
 	maxEntriesInFlight = 64
 	// Overlapping entries are spread over the round trip, so that a burst does not use up the limit. They
 	// are minSpacing apart, or the age of the oldest one divided by entriesPerRoundTrip if that is longer.
@@ -70,7 +70,7 @@ func (p *Proposer) hasCapacity() bool {
 		}
 		bytes += e.bytes
 	}
-	return len(p.inFlight) < maxEntriesInFlight && bytes < p.cfg.BatchBytes
+	return len(p.inFlight) < maxEntriesInFlight && bytes < p.cfg.BatchBytes/2
 }
 
 // entrySpacing returns the minimum time between overlapping entries. An entry must be in flight.

@@ -71,7 +71,7 @@ func TestCommandsBeyondTheLimitStayInTheQueue(t *testing.T) {
 		limit   int
 	}{
 		"entries": {&engine.Tick{}, 64},
-		"bytes":   {&engine.OpenSession{Label: strings.Repeat("x", 50<<10)}, 6},
+		"bytes":   {&engine.OpenSession{Label: strings.Repeat("x", 50<<10)}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withDistantFollowers(t, func(t *testing.T, p *propose.Proposer, l *log) {

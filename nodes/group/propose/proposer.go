@@ -25,7 +25,7 @@ type Config struct {
 	Queue int
 	// BatchCommands is the maximum number of client commands in an entry, at most engine.MaxBatchCommands.
 	BatchCommands int
-	// BatchBytes is the approximate size limit for an entry. No entry is proposed while that many bytes are in flight.
+	// BatchBytes is the approximate size limit for an entry. No entry is proposed while half as many bytes are in flight.
 	BatchBytes int
 	// Linger is the maximum time to wait for follow-up commands after responding to several clients. It
 	// is tripled for 32 or more clients. Zero disables the wait.
