@@ -187,7 +187,7 @@ func (t *Transport) reportPendingVote(stream transport.Stream, request any) (sto
 func (r *Raft) plannedVote(term uint64, request *raft.RequestVoteRequest) []byte {
 	running := r.log.changes.running.Load()
 	switch {
-	case running == nil:
+	case running == nil || running.State() == raft.Shutdown:
 		return nil
 	case running.State() == raft.Candidate: // any other reason to enter a term makes the node a follower first
 		return []byte(r.cfg.Node)
