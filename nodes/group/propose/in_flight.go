@@ -70,7 +70,7 @@ func (p *Proposer) hasCapacity() bool {
 		}
 		bytes += e.bytes
 	}
-	return len(p.inFlight) < maxEntriesInFlight && bytes < p.cfg.BatchBytes/2
+	return len(p.inFlight) < maxEntriesInFlight && 2*bytes < p.cfg.BatchBytes
 }
 
 // entrySpacing returns the minimum time between overlapping entries. An entry must be in flight.
