@@ -186,10 +186,14 @@ func (t *Transport) reportPendingVote(stream transport.Stream, request any) (sto
 // It runs on Raft's main loop, so the log cannot change concurrently.
 func (r *Raft) plannedVote(term uint64, request *raft.RequestVoteRequest) []byte {
 	running := r.log.changes.running.Load()
-	switch {
-	case running == nil || running.State() == raft.Shutdown:
+	if running == nil {
 		return nil
-	case running.State() == raft.Candidate: // any other reason to enter a term makes the node a follower first
+	}
+	state := running.State() // read once, because Shutdown changes it from another goroutine
+	switch {
+	case state == raft.Shutdown:
+		return nil
+	case state == raft.Candidate: // any other reason to enter a term makes the node a follower first
 		return []byte(r.cfg.Node)
 	case request == nil || request.Term != term:
 		return nil
