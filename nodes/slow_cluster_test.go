@@ -243,20 +243,27 @@ func TestDistantMemberIsPromotedUnderLoad(t *testing.T) {
 }
 
 func TestFollowerCatchesUpOverSlowLink(t *testing.T) {
-	inSlowCluster(t, 0, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
-		leader, follower := c.connectTo(t, c.roles[0]), c.roles[2]
-		c.Isolate(follower)
-		c.leaseData = make([]byte, 900)
-		stop := startCalls(time.Millisecond, func() { c.acquireLease(leader) })
-		pass(time.Second)
-		stop()
-		pass(30 * time.Second) // the pipeline fails
-		c.Net().HealAll()
-		c.Net().SetLink(c.roles[0], follower, simnet.Quality{Bandwidth: 64 << 10})
-		lastIndex := c.Node(c.roles[0]).Stats().Raft.LastIndex
-		pass(time.Minute)
-		assert.GreaterOrEqual(t, c.Node(follower).Stats().Raft.LastIndex, lastIndex)
-	})
+	// A slower disk makes the leader put more commands into each entry.
+	for name, leaderSyncTime := range map[string]time.Duration{"small entries": 0, "large entries": 25 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			inSlowCluster(t, 0, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+				leader, follower := c.connectTo(t, c.roles[0]), c.roles[2]
+				c.Isolate(follower)
+				c.leaseData = make([]byte, 900)
+				c.syncTimes[c.roles[0]].Store(int64(leaderSyncTime))
+				stop := startCalls(time.Millisecond, func() { c.acquireLease(leader) })
+				pass(time.Second)
+				stop()
+				c.syncTimes[c.roles[0]].Store(0)
+				pass(30 * time.Second) // the pipeline fails
+				c.Net().HealAll()
+				c.Net().SetLink(c.roles[0], follower, simnet.Quality{Bandwidth: 64 << 10})
+				lastIndex := c.Node(c.roles[0]).Stats().Raft.LastIndex
+				pass(time.Minute)
+				assert.GreaterOrEqual(t, c.Node(follower).Stats().Raft.LastIndex, lastIndex)
+			})
+		})
+	}
 }
 
 func TestLeaderStaysWhileWritesSaturateItsLinks(t *testing.T) {
@@ -268,15 +275,18 @@ func TestLeaderStaysWhileWritesSaturateItsLinks(t *testing.T) {
 		c.leaseData = make([]byte, 900)
 		began := mono.Now()
 		var writers sync.WaitGroup
+		var grants atomic.Int64
 		for range 1500 {
 			writers.Go(func() {
 				for mono.Since(began) < 15*time.Second && c.acquireLease(leader) {
+					grants.Add(1)
 					pass(time.Millisecond)
 				}
 			})
 			pass(time.Millisecond / 2)
 		}
 		writers.Wait()
+		assert.Greater(t, grants.Load(), int64(5000), "the writers must keep the links busy")
 		assert.Equal(t, term, c.Node(c.Leader()).Status().GetTerm())
 	})
 }

@@ -2,6 +2,7 @@ package raftwire
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -66,36 +67,78 @@ func enqueueRequest(ctx context.Context, queue chan queuedRequest, next queuedRe
 // fillAppend adds entries to a request that Raft has cut off at raftAppendEntries. Raft takes the
 // follower's progress from the request after the call, so it counts the added entries too. The caller
 // must check hasLeft afterward (rule U17).
-func (t *Transport) fillAppend(request *raft.AppendEntriesRequest) {
+func (t *Transport) fillAppend(node string, request *raft.AppendEntriesRequest) {
 	running := t.dispatcher.voters.raft.Load()
 	if running == nil || len(request.Entries) < raftAppendEntries {
 		return
 	}
-	bytes := 0
-	for _, e := range request.Entries {
-		bytes += len(e.Data) + len(e.Extensions)
-	}
+	bytes, maxBytes := payloadBytes(request.Entries...), t.appendLimits.maxBytes(node)
 	last := min(running.LastIndex(), request.PrevLogEntry+uint64(t.cfg.MaxAppendEntries))
-	maxBytes := filledAppendBytes >> t.fillHalvings.Load()
 	for index := request.PrevLogEntry + uint64(len(request.Entries)) + 1; index <= last && bytes < maxBytes; index++ {
 		e := new(raft.Log)
 		if t.dispatcher.log.GetLog(index, e) != nil {
 			return
 		}
 		request.Entries = append(request.Entries, e)
-		bytes += len(e.Data) + len(e.Extensions)
+		bytes += payloadBytes(e)
 	}
 }
 
-// adjustFillSize keeps filled appends small enough for a slow link to deliver within AppendTimeout. As
-// in TCP slow start, the size drops after a failure and doubles after each prompt response.
-func (t *Transport) adjustFillSize(request *raft.AppendEntriesRequest, took time.Duration, err error) {
+// trimAppend removes the entries that exceed the reduced limit of a slow link, but never the first one.
+// Raft sends the rest with its next request.
+func (t *Transport) trimAppend(node string, request *raft.AppendEntriesRequest) {
+	maxBytes := t.appendLimits.maxBytes(node)
+	if maxBytes == filledAppendBytes {
+		return
+	}
+	count, bytes := 0, 0
+	for count < len(request.Entries) && bytes < maxBytes {
+		bytes += payloadBytes(request.Entries[count])
+		count++
+	}
+	request.Entries = request.Entries[:count]
+}
+
+func payloadBytes(entries ...*raft.Log) (bytes int) {
+	for _, e := range entries {
+		bytes += len(e.Data) + len(e.Extensions)
+	}
+	return bytes
+}
+
+// appendLimits keeps appends small enough for each follower's link to deliver them within AppendTimeout.
+// As in TCP slow start, the limit drops after a failure and doubles after each prompt response.
+type appendLimits struct {
+	mu sync.Mutex
+	// halvings is how often filledAppendBytes has been halved, for each follower with a reduced limit.
+	halvings map[string]int
+}
+
+func (l *appendLimits) maxBytes(node string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return filledAppendBytes >> l.halvings[node]
+}
+
+// recordFailure sets the smallest limit, unless the request was too small for its size to be the cause.
+func (l *appendLimits) recordFailure(node string, request *raft.AppendEntriesRequest) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if payloadBytes(request.Entries...) > filledAppendBytes>>maxAppendHalvings {
+		l.halvings[node] = maxAppendHalvings
+	}
+}
+
+// recordResponse doubles a reduced limit if the response took less than a quarter of the timeout.
+func (l *appendLimits) recordResponse(node string, took, timeout time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	switch {
-	case len(request.Entries) < raftAppendEntries:
-	case err != nil:
-		t.fillHalvings.Store(maxFillHalvings)
-	case took < t.cfg.AppendTimeout/4:
-		t.fillHalvings.Store(max(0, t.fillHalvings.Load()-1))
+	case took >= timeout/4:
+	case l.halvings[node] > 1:
+		l.halvings[node]--
+	default:
+		delete(l.halvings, node)
 	}
 }
 

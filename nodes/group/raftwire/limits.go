@@ -9,10 +9,10 @@ const (
 	maxEntries = 1024
 	// raftAppendEntries is the most entries that Raft itself puts into a request, whatever their size.
 	// fillAppend adds more until the request has filledAppendBytes. After a failure, that size is halved
-	// maxFillHalvings times.
+	// maxAppendHalvings times.
 	raftAppendEntries = 32
 	filledAppendBytes = 1 << 20
-	maxFillHalvings   = 6
+	maxAppendHalvings = 6
 	// mergedAppendBytes is the size at which a follower stops merging queued appends.
 	mergedAppendBytes = 4 << 20
 	// conflictSkip is how many entries a leader skips when its log conflicts with a follower's.

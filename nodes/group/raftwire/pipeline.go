@@ -65,7 +65,7 @@ const dropPause = time.Millisecond
 // an error, Raft logs the member without locking it (hashicorp/raft v1.8.0, replication.go:521), and a
 // disk ID change may be writing to it.
 func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.t.fillAppend(request)
+	p.t.fillAppend(p.out.Node, request)
 	f := &appendFuture{start: p.t.clock.Now(), request: counted(request), response: response, done: make(chan struct{})}
 	if p.t.hasLeft(request.Term) {
 		p.t.clock.Sleep(dropPause)
@@ -131,6 +131,7 @@ func (p *pipeline) await(f *appendFuture) error {
 	if err := p.t.decode(frame, p.out.Node, f.response); err != nil {
 		return err
 	}
+	p.t.appendLimits.recordResponse(p.out.Node, p.t.clock.Since(f.start), p.t.cfg.AppendTimeout)
 	p.t.stored(p.out.Node, f.request, f.response)
 	p.responded(f)
 	return nil

@@ -38,12 +38,11 @@ type Transport struct {
 	dispatcher   *dispatcher
 	pool         pool
 	heartbeats   heartbeatSchedule
+	appendLimits appendLimits
 	// onHeartbeat is called before each heartbeat is sent.
 	onHeartbeat func(term uint64)
 	// transferring counts in-progress Raft.Transfer calls. Pipelines do not go idle while it is nonzero.
 	transferring atomic.Int64
-	// fillHalvings reduces the size of the appends that fillAppend builds, while a link is too slow for them.
-	fillHalvings atomic.Int32
 	// resigned is the last term for which Raft.Resign was called, or 0.
 	resigned atomic.Uint64
 	// life is canceled by Close.
@@ -60,6 +59,7 @@ func newTransport(cfg Config, deps Deps, g *dispatcher) *Transport {
 	}
 	t.life, t.end = context.WithCancel(context.Background())
 	t.heartbeats = heartbeatSchedule{origin: t.clock.Now(), due: map[string]time.Time{}}
+	t.appendLimits = appendLimits{halvings: map[string]int{}}
 	t.pool = pool{t: t, idle: map[route][]*callStream{}, busy: map[*callStream]struct{}{}}
 	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.handler(t.serveRaft))
 	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.handler(t.serveBulk))
@@ -87,7 +87,8 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 func (t *Transport) AppendEntries(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) error {
-	t.fillAppend(request)
+	t.fillAppend(string(id), request)
+	t.trimAppend(string(id), request)
 	if t.hasLeft(request.Term) {
 		return errLeftTerm
 	}
@@ -108,10 +109,11 @@ func (t *Transport) AppendEntries(
 	}
 	began := t.clock.Now()
 	err := t.pool.call(call{string(id), classAppend, t.cfg.AppendTimeout}, encode, response)
-	t.adjustFillSize(request, t.clock.Since(began), err)
 	if err != nil {
+		t.appendLimits.recordFailure(string(id), request)
 		return err
 	}
+	t.appendLimits.recordResponse(string(id), t.clock.Since(began), t.cfg.AppendTimeout)
 	t.stored(string(id), request, response)
 	return nil
 }
