@@ -113,6 +113,7 @@ func Generate(seed uint64, limits Limits) Plan {
 	d.shareCaches(random.New(seed, random.GenerateWorkload, 71))
 	d.recipes(random.New(seed, random.GenerateWorkload, 50), limits)
 	isDirected := d.directed(random.New(seed, random.GenerateDirected, 0))
+	d.raiseLockLimit() // must follow every step that adds a writer
 	d.makeRoomForRecipes()
 	d.targetedFaults(random.New(seed, random.GenerateFaults, 81))
 	d.mutexDelays(random.New(seed, random.GenerateSettings, 81))
@@ -150,7 +151,6 @@ func (d *generator) mixed() {
 	d.handles(random.New(d.seed, random.GenerateWorkload, 12))
 	d.tour(random.New(d.seed, random.GenerateWorkload, 13))
 	d.bounds(random.New(d.seed, random.GenerateSettings, 1))
-	d.raiseLockLimit()
 	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {
 		d.plan.Settings.Principals = 2 + int(n/3%2)
 	}

@@ -297,18 +297,30 @@ func TestPlansRespectTargetLimits(t *testing.T) {
 // raise the limit.
 func TestValuesLeaveRoomForLocks(t *testing.T) {
 	written := 0
+	seeds := []uint64{4396, 10523} // these have writers that are only added after the main workload
 	for seed := range uint64(500) {
+		seeds = append(seeds, seed)
+	}
+	for _, seed := range seeds {
 		p := Generate(seed, Limits{})
-		kept := map[string]bool{}
+		kept, maxDepth := map[string]bool{}, 1
 		for _, w := range p.Workers {
 			for _, s := range w.Steps {
 				if a, is := s.Do.(*Write); is && !a.Clear {
 					kept[a.Path] = true
 				}
+				for _, a := range s.Acquires() {
+					maxDepth = max(maxDepth, strings.Count(a.Path, "/"))
+					if a.Writes == WritesToStay {
+						kept[a.Path] = true
+					}
+				}
 			}
 		}
 		written += len(kept)
-		require.GreaterOrEqual(t, p.Settings.Locks, len(kept)+1, "seed %d", seed)
+		if len(kept) > 0 {
+			require.GreaterOrEqual(t, p.Settings.Locks, len(kept)+maxDepth, "seed %d", seed)
+		}
 	}
 	require.Positive(t, written)
 }
