@@ -212,11 +212,13 @@ func (n *raftNode) end() entryID {
 
 // members returns the latest configuration on the disk, which may be empty.
 func (n *raftNode) members() *memberList {
-	at := n.end()
-	if !n.holds(at) {
-		at = n.snapshot
+	// The end still names a deleted entry until the entries that replace it have been stored.
+	for e := n.cluster.entries[n.end()]; e != nil && e.index >= n.snapshot.index; e = e.previous {
+		if n.holds(e.entryID) {
+			return e.members
+		}
 	}
-	if e := n.cluster.entries[at]; e != nil {
+	if e := n.cluster.entries[n.snapshot]; e != nil {
 		return e.members
 	}
 	return new(memberList)
