@@ -50,10 +50,15 @@ func (m *Membership) Leave(ctx context.Context) error {
 
 func (m *Membership) leave() error {
 	grant := m.finalGrant()
-	release := sync.OnceValue(func() error {
-		m.end(&client.Error{Op: "leave", Path: m.path, Err: client.ErrLost, Reason: client.ReasonReleased})
-		return grant.Release(context.Background())
-	})
+	var releaseOnce sync.Once
+	var releaseErr error
+	release := func() error {
+		releaseOnce.Do(func() {
+			m.end(&client.Error{Op: "leave", Path: m.path, Err: client.ErrLost, Reason: client.ReasonReleased})
+			releaseErr = grant.Release(context.Background())
+		})
+		return releaseErr
+	}
 	defer context.AfterFunc(grant.Context(), m.skipGate)()
 	for tries := 0; m.gated.Err() == nil && grant.Held(); tries++ {
 		err := m.passGate(m.gated, release, time.Time{} /* no deadline */)

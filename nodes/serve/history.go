@@ -128,15 +128,16 @@ func (s *Server) searchAll(
 	defer early.Stop()
 	defer last.Stop()
 	got := map[string]searchResult{}
-	tell := sync.OnceFunc(func() { response(merged(nodes, got, own.node, q.Limit)) })
-	defer tell()
+	var respondOnce sync.Once
+	respond := func() { response(merged(nodes, got, own.node, q.Limit)) }
+	defer respondOnce.Do(respond)
 	for len(got) < len(asked) {
 		select {
 		case a := <-responses:
 			got[a.node] = a
 			work += a.work
 		case <-early.Chan():
-			tell()
+			respondOnce.Do(respond)
 		case <-last.Chan():
 			return work
 		}

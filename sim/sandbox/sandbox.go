@@ -19,6 +19,7 @@ func New() *Sandbox { return &Sandbox{} }
 
 // Pass blocks while the process is paused. If the process has crashed, Pass runs the calling goroutine's
 // deferred calls and terminates it. The caller must not hold any lock shared with other processes.
+// It must not run inside sync.OnceFunc or sync.OnceValue either, which turn the exit into a panic. sync.Once is safe.
 func (g *Sandbox) Pass() {
 	if !g.await() {
 		runtime.Goexit()

@@ -53,22 +53,24 @@ func (s *Searcher) involved(m *lockstepv1.LockSearch) func(engine.SessionID) boo
 func (s *Searcher) matcher(f *clientFilter) func(engine.SessionID) bool {
 	clients, n := s.View.Clients()
 	lookups := n / recordsPerLookup
-	matching := sync.OnceValue(func() (ids []engine.SessionID) {
+	var matching []engine.SessionID
+	var scanOnce sync.Once
+	scanClients := func() {
 		for id, c := range clients {
 			s.Step()
 			if f.matches(id, c) {
-				ids = append(ids, id)
+				matching = append(matching, id)
 			}
 		}
-		return ids
-	})
+	}
 	return func(id engine.SessionID) bool {
 		if lookups > 0 {
 			lookups--
 			c := s.View.ClientOf(id)
 			return c != nil && f.matches(id, c)
 		}
-		_, found := slices.BinarySearch(matching(), id)
+		scanOnce.Do(scanClients)
+		_, found := slices.BinarySearch(matching, id)
 		return found
 	}
 }

@@ -89,21 +89,22 @@ type leaseEnds func(engine.SessionID) engine.LogTime
 func (s *Searcher) leaseEnds(onlySoon bool) leaseEnds {
 	grants, n := s.View.GrantEnds()
 	lookups := n / recordsPerLookup
-	ends := sync.OnceValue(func() map[engine.SessionID]engine.LogTime {
-		all := map[engine.SessionID]engine.LogTime{}
+	ends := map[engine.SessionID]engine.LogTime{}
+	var scanOnce sync.Once
+	scanGrants := func() {
 		for id, end := range grants {
 			s.Step()
 			if end != 0 && (!onlySoon || end.Sub(s.Now) <= endingWithin) {
-				all[id] = end
+				ends[id] = end
 			}
 		}
-		return all
-	})
+	}
 	return func(id engine.SessionID) engine.LogTime {
 		if lookups > 0 {
 			lookups--
 			return s.View.LeaseEnd(id)
 		}
-		return ends()[id]
+		scanOnce.Do(scanGrants)
+		return ends[id]
 	}
 }
