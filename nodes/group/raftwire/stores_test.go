@@ -166,7 +166,8 @@ func TestU5_StalledWriteHaltsAfterDeadline(t *testing.T) {
 			newLogStore(&brokenLog{LogStore: memstore.New(), get: stall}, g).GetLog(1, new(raft.Log))
 		},
 		"vote": func(g *guard, stall func() error) {
-			s := &stableStore{inner: &brokenStable{StableStore: memstore.New(), set: func(string) error { return stall() }}, guard: g, busy: make(chan struct{}, 1)}
+			stalled := &brokenStable{StableStore: memstore.New(), set: func(string) error { return stall() }}
+			s := &stableStore{inner: stalled, guard: g, busy: make(chan struct{}, 1)}
 			s.SetUint64([]byte(keyCurrentTerm), 5)
 		},
 		"snapshot": func(g *guard, stall func() error) {
