@@ -67,14 +67,14 @@ type applySample struct {
 	at    time.Time
 }
 
-func (a *applyTimes) record(index uint64, now time.Time) {
+func (a *applyTimes) recordIndex(index uint64, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if last := len(a.recent) - 1; last >= 0 && now.Before(a.recent[last].at) {
 		a.recent[last].index = index
 		return
 	}
-	a.prune(now)
+	a.pruneSamples(now)
 	a.recent = append(a.recent, applySample{index, now.Add(applyResolution)})
 }
 
@@ -82,11 +82,11 @@ func (a *applyTimes) record(index uint64, now time.Time) {
 func (a *applyTimes) overdueIndex(now time.Time) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.prune(now)
+	a.pruneSamples(now)
 	return a.overdue
 }
 
-func (a *applyTimes) prune(now time.Time) {
+func (a *applyTimes) pruneSamples(now time.Time) {
 	for len(a.recent) > 0 && now.Sub(a.recent[0].at) >= diagnosis.MaxLag {
 		a.overdue, a.recent = a.recent[0].index, a.recent[1:]
 	}

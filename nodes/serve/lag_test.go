@@ -38,13 +38,13 @@ func TestOverdueIndexTrailsByMaxLag(t *testing.T) {
 	start := time.Unix(1, 0)
 	at := func(index uint64) time.Time { return start.Add(time.Duration(index) * time.Millisecond) }
 	for index := range uint64(10_000) {
-		times.record(index, at(index))
+		times.recordIndex(index, at(index))
 	}
 	assert.EqualValues(t, 6999, times.overdueIndex(at(10_000)))
 	assert.LessOrEqual(t, len(times.recent), int(diagnosis.MaxLag/applyResolution))
 
 	later := start.Add(time.Hour)
-	times.record(10_000, later)
+	times.recordIndex(10_000, later)
 	assert.EqualValues(t, 9999, times.overdueIndex(later.Add(diagnosis.MaxLag-1)), "an idle period does not age the next entry")
 	assert.EqualValues(t, 10_000, times.overdueIndex(later.Add(diagnosis.MaxLag+applyResolution)))
 }

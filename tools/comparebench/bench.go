@@ -28,7 +28,7 @@ func (b *bench) conduct(ctx context.Context, e experiment) error {
 	b.progress("%s: starting %v", e.name, e.services)
 	b.services = map[string]service{}
 	for _, name := range e.services {
-		s, err := starters[name](setup{dir, b.lockstepd, e.roundTrip})
+		s, err := starters[name](serviceSetup{dir, b.lockstepd, e.roundTrip})
 		if err != nil {
 			return err
 		}

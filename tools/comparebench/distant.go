@@ -42,7 +42,7 @@ type distantLockstep struct {
 	relay *relay.Relay
 }
 
-func startDistantLockstep(s setup) (service, error) {
+func startDistantLockstep(s serviceSetup) (service, error) {
 	free, err := freeAddresses(2 * clusterSize)
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func startDistantLockstep(s setup) (service, error) {
 	return c, nil
 }
 
-func (c *distantLockstep) startNodes(s setup, plan *localcluster.Plan) error {
+func (c *distantLockstep) startNodes(s serviceSetup, plan *localcluster.Plan) error {
 	layout := localcluster.Layout{Root: c.data}
 	if err := layout.Write(plan); err != nil {
 		return err

@@ -29,7 +29,7 @@ type etcdCluster struct {
 	relay *relay.Relay
 }
 
-func startEtcd(s setup) (service, error) {
+func startEtcd(s serviceSetup) (service, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err

@@ -32,7 +32,7 @@ func newLockstepCluster(dir string) *lockstepCluster {
 	}
 }
 
-func startLockstep(s setup) (service, error) {
+func startLockstep(s serviceSetup) (service, error) {
 	if s.roundTrip > 0 {
 		return startDistantLockstep(s)
 	}

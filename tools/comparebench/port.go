@@ -19,7 +19,7 @@ type redisPort struct {
 }
 
 // startPort starts a cluster and returns the leader's Redis port.
-func startPort(s setup) (service, error) {
+func startPort(s serviceSetup) (service, error) {
 	p := &redisPort{data: filepath.Join(s.dir, "lockstep")}
 	return p, p.start(s.dir, "lockstep", s.lockstepd, "dev", "--data", p.data, "--redis", "127.0.0.1:0")
 }

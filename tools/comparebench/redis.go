@@ -32,7 +32,7 @@ func findRedis() error {
 	return nil
 }
 
-func startRedis(with setup) (service, error) {
+func startRedis(with serviceSetup) (service, error) {
 	free, err := freeAddresses(1)
 	if err != nil {
 		return nil, err

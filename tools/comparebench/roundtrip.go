@@ -49,13 +49,13 @@ func (b *bench) measureCyclesAndWrites(ctx context.Context, c cell, run int) (sa
 	return s, nil
 }
 
-// writer alternates between acquiring and releasing an uncontended lock. Each is one replicated write.
-type writer struct {
+// lockToggler alternates between acquiring and releasing an uncontended lock. Each is one replicated write.
+type lockToggler struct {
 	locker
 	isHolding bool
 }
 
-func (w *writer) write(ctx context.Context) error {
+func (w *lockToggler) write(ctx context.Context) error {
 	w.isHolding = !w.isHolding
 	if w.isHolding {
 		return w.acquire(ctx)
@@ -80,9 +80,9 @@ func (c *clientSet) measureWrites(ctx context.Context, arrivals []time.Duration)
 	n := len(arrivals)
 	ctx, cancel := context.WithTimeout(ctx, arrivals[n-1]+drainTimeout)
 	defer cancel()
-	idle := make(chan *writer, len(c.lockers))
+	idle := make(chan *lockToggler, len(c.lockers))
 	for _, l := range c.lockers {
-		idle <- &writer{locker: l}
+		idle <- &lockToggler{locker: l}
 	}
 	latencies, began := make([]time.Duration, n), time.Now()
 	writes, ctx := errgroup.WithContext(ctx)

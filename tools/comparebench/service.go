@@ -42,8 +42,8 @@ type locker interface {
 	end(ctx context.Context) error
 }
 
-// setup describes how to start a service.
-type setup struct {
+// serviceSetup describes how to start a service.
+type serviceSetup struct {
 	// dir is the directory for the service's files, and lockstepd is the path of the Lockstep server.
 	dir, lockstepd string
 	// roundTrip is the delay to add between nodes. If it is zero, they connect directly.
@@ -51,7 +51,7 @@ type setup struct {
 }
 
 // starters maps service names to start functions.
-var starters = map[string]func(setup) (service, error){
+var starters = map[string]func(serviceSetup) (service, error){
 	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis, leaderName: startPort,
 }
 

@@ -55,7 +55,7 @@ const minNetworkWait = time.Millisecond
 // and commits spend more time waiting for followers than for that disk. Otherwise, proposing another
 // entry now would only move it from one queue to another, and split the batch that is building up.
 func (r *Raft) IsWaitingForNetwork() bool {
-	writeTime, isWriting := r.log.times.latest()
+	writeTime, isWriting := r.log.times.latestWrite()
 	if isWriting {
 		return false
 	}

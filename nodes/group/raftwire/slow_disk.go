@@ -65,8 +65,8 @@ func (w *writeTimes) end(now time.Time) {
 	w.began = time.Time{}
 }
 
-// latest returns the duration of the last finished write, and whether another one is in progress.
-func (w *writeTimes) latest() (took time.Duration, isWriting bool) {
+// latestWrite returns the duration of the last finished write, and whether another one is in progress.
+func (w *writeTimes) latestWrite() (took time.Duration, isWriting bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.last, !w.began.IsZero()

@@ -101,7 +101,7 @@ func (e *electionTimer) pauseForOwnVote() {
 // scheduleResume ends the pause after a delay that lets Raft see it and begin writing its vote.
 func (e *electionTimer) scheduleResume() {
 	e.clock.AfterFunc(e.cfg.ElectionTimeout/32, func() {
-		if _, isWriting := e.stable.times.latest(); isWriting {
+		if _, isWriting := e.stable.times.latestWrite(); isWriting {
 			e.scheduleResume()
 			return
 		}
