@@ -39,7 +39,7 @@ func (s *Service) misrouted(x *session, c *history.Command) history.Result {
 		}
 	case history.CommandSetACL, history.CommandSetRules, history.CommandSetClusters, history.CommandSetRoutes,
 		history.CommandActivateCluster, history.CommandCopyValues:
-		if s.table.clusters[s.table.cluster].Stage%stages == stageRemoved {
+		if clusterStateOf(s.table.clusters[s.table.cluster]) == clusterRemoved {
 			return s.reject(history.ReasonRoutes)
 		}
 	case history.CommandSetValue:
@@ -105,7 +105,7 @@ func (s *Service) mayGive(r history.Range, to string) bool {
 		return false
 	}
 	target, known := t.clusters[to]
-	return known && target.Stage%stages == stageActive && len(those(t.routes.in(r), t.owns)) == len(t.routes.in(r))
+	return known && clusterStateOf(target) == clusterActive && len(those(t.routes.in(r), t.owns)) == len(t.routes.in(r))
 }
 
 // keepDrain starts, renews or cancels a drain.

@@ -18,8 +18,20 @@ type table struct {
 	recopies uint64
 }
 
-// A cluster's Stage only ever increases. Taken modulo stages, it gives the cluster's current state.
-const stageActive, stageRemoved, stages = 0, 2, 3
+// clusterState is the state of a cluster in a federation. It cycles through these values in order.
+type clusterState uint32
+
+const (
+	clusterActive clusterState = iota
+	clusterLeaving
+	clusterRemoved
+	numClusterStates
+)
+
+// clusterStateOf decodes c.Stage, which counts state transitions so that the higher value is the newer.
+func clusterStateOf(c history.FederatedCluster) clusterState {
+	return clusterState(c.Stage) % numClusterStates
+}
 
 // Routes returns the cluster's routes, and whether they are confirmed. The caller must not change them.
 func (s *Service) Routes() (all Routes, confirmed bool) {
@@ -137,7 +149,7 @@ func (s *Service) setClusters(x *session, c *history.Command) history.Result {
 	case self.Epoch != s.table.clusters[next.cluster].Epoch:
 		next = s.table.clone()
 		next.confirmed = false
-	case owner && self.Stage%stages == stageRemoved:
+	case owner && clusterStateOf(self) == clusterRemoved:
 		return s.reject(history.ReasonRoutes)
 	}
 	return s.putTable(x, everything, next, c.Token)
