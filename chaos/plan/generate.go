@@ -105,24 +105,24 @@ func Generate(seed uint64, limits Limits) Plan {
 		d.plan.Settings.Duration = limits.Duration
 	}
 	if !limits.Calm && limits.Scene == SceneMixed {
-		d.faults(random.New(seed, random.GenerateFaults, 0))
+		d.faults(random.New(seed, random.GenerateFaults, streamFaults))
 	}
-	d.lookalikes(random.New(seed, random.GenerateWorkload, 81))
-	d.rushes(random.New(seed, random.GenerateWorkload, 14))
-	d.loneClient(random.New(seed, random.GenerateWorkload, 15))
-	d.shareCaches(random.New(seed, random.GenerateWorkload, 71))
-	d.recipes(random.New(seed, random.GenerateWorkload, 50), limits)
-	isDirected := d.directed(random.New(seed, random.GenerateDirected, 0))
+	d.lookalikes(random.New(seed, random.GenerateWorkload, streamLookalikeWorkers))
+	d.rushes(random.New(seed, random.GenerateWorkload, streamGatewayBursts))
+	d.loneClient(random.New(seed, random.GenerateWorkload, streamReadOnlyClient))
+	d.shareCaches(random.New(seed, random.GenerateWorkload, streamSharedCaches))
+	d.recipes(random.New(seed, random.GenerateWorkload, streamRecipes), limits)
+	isDirected := d.directed(random.New(seed, random.GenerateDirected, streamDirected))
 	d.raiseLockLimit() // must follow every step that adds a writer
 	d.makeRoomForRecipes()
-	d.targetedFaults(random.New(seed, random.GenerateFaults, 81))
-	d.mutexDelays(random.New(seed, random.GenerateSettings, 81))
+	d.targetedFaults(random.New(seed, random.GenerateFaults, streamTargetedFaults))
+	d.mutexDelays(random.New(seed, random.GenerateSettings, streamMutexDelays))
 	// Directed plans depend on their fault times. They also cover idle-cluster bugs, which canary writes would mask.
 	if limits.allowExtras() && !isDirected {
-		d.deposeOnRareEvents(random.New(seed, random.GenerateFaults, 2))
-		d.canary(random.New(seed, random.GenerateDirected, 1))
+		d.deposeOnRareEvents(random.New(seed, random.GenerateFaults, streamRareEventFaults))
+		d.canary(random.New(seed, random.GenerateDirected, streamCanary))
 	}
-	d.mildFaults(random.New(seed, random.GenerateFaults, 1))
+	d.mildFaults(random.New(seed, random.GenerateFaults, streamMildFaults))
 	d.postpone(d.setUpTime() - time.Second)
 	d.plan.Settings.raiseWatchBuffer() // must follow directed, which can change the latency
 	d.plan.Settings.LiveWithin = d.liveWithin()
@@ -137,32 +137,32 @@ type generator struct {
 
 // mixed generates the settings, workload and clocks for SceneMixed.
 func (d *generator) mixed() {
-	d.cluster(random.New(d.seed, random.GenerateCluster, 0))
-	d.settings(random.New(d.seed, random.GenerateSettings, 0))
-	d.catchUp(random.New(d.seed, random.GenerateCluster, 3))
-	d.workload(random.New(d.seed, random.GenerateWorkload, 0))
-	d.rules(random.New(d.seed, random.GenerateWorkload, 1))
-	d.leases(random.New(d.seed, random.GenerateWorkload, 2))
+	d.cluster(random.New(d.seed, random.GenerateCluster, streamCluster))
+	d.settings(random.New(d.seed, random.GenerateSettings, streamSettings))
+	d.catchUp(random.New(d.seed, random.GenerateCluster, streamCatchUp))
+	d.workload(random.New(d.seed, random.GenerateWorkload, streamWorkload))
+	d.rules(random.New(d.seed, random.GenerateWorkload, streamRules))
+	d.leases(random.New(d.seed, random.GenerateWorkload, streamLeases))
 	d.anchor()
-	d.keys(random.New(d.seed, random.GenerateWorkload, 3))
-	d.caches(random.New(d.seed, random.GenerateWorkload, 4))
-	d.httpSessions(random.New(d.seed, random.GenerateWorkload, 10))
-	d.programs(random.New(d.seed, random.GenerateWorkload, 11))
-	d.handles(random.New(d.seed, random.GenerateWorkload, 12))
-	d.tour(random.New(d.seed, random.GenerateWorkload, 13))
-	d.bounds(random.New(d.seed, random.GenerateSettings, 1))
+	d.keys(random.New(d.seed, random.GenerateWorkload, streamRedisKeys))
+	d.caches(random.New(d.seed, random.GenerateWorkload, streamCaches))
+	d.httpSessions(random.New(d.seed, random.GenerateWorkload, streamHTTPSessions))
+	d.programs(random.New(d.seed, random.GenerateWorkload, streamRedisPrograms))
+	d.handles(random.New(d.seed, random.GenerateWorkload, streamLockHandles))
+	d.tour(random.New(d.seed, random.GenerateWorkload, streamAPITour))
+	d.bounds(random.New(d.seed, random.GenerateSettings, streamTinyLimits))
 	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {
 		d.plan.Settings.Principals = 2 + int(n/3%2)
 	}
 	d.plan.Settings.NearestReads = random.Mix(d.seed^hash("nearest-reads"))%5 == 0
 	d.plan.Settings.HangUp = random.Mix(d.seed^hash("hang-up"))%3 == 0
-	d.serving(random.New(d.seed, random.GenerateWorkload, 20))
-	d.addProfile(random.New(d.seed, random.GenerateWorkload, 30))
+	d.serving(random.New(d.seed, random.GenerateWorkload, streamRareWorkers))
+	d.addProfile(random.New(d.seed, random.GenerateWorkload, streamProfile))
 	if d.limits.allowMoreWorkers() {
-		d.rogues(random.New(d.seed, random.GenerateWorkload, 70), "/rogue")
+		d.rogues(random.New(d.seed, random.GenerateWorkload, streamRogueClients), "/rogue")
 	}
-	d.records(random.New(d.seed, random.GenerateWorkload, 40))
-	d.clocks(random.New(d.seed, random.GenerateClocks, 0))
+	d.records(random.New(d.seed, random.GenerateWorkload, streamRecords))
+	d.clocks(random.New(d.seed, random.GenerateClocks, streamClocks))
 }
 
 // idle generates a cluster with a single idle session.
@@ -178,8 +178,9 @@ func (d *generator) idle() {
 // of the others.
 func (d *generator) network() {
 	d.plan.Settings.Transport = cmp.Or(d.limits.Transport, d.plan.Settings.Transport)
-	if d.limits.Scene == SceneMixed && (d.limits.Transport >= QUIC || random.OneIn(random.New(d.seed, random.GenerateCluster, 1), 4)) {
-		d.segments(random.New(d.seed, random.GenerateCluster, 2))
+	r := random.New(d.seed, random.GenerateCluster, streamUseSegments)
+	if d.limits.Scene == SceneMixed && (d.limits.Transport >= QUIC || random.OneIn(r, 4)) {
+		d.segments(random.New(d.seed, random.GenerateCluster, streamSegments))
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // limits keep their production values, because other values may legitimately slow the recovery.
 func (d *generator) degraded() {
 	const ms = time.Millisecond
-	s, r := &d.plan.Settings, random.New(d.seed, random.GenerateCluster, 0)
+	s, r := &d.plan.Settings, random.New(d.seed, random.GenerateCluster, streamCluster)
 	s.Voters = random.Pick(r, 3, 3, 3, 5)
 	s.HangUp = random.OneIn(r, 2)
 	s.SyncTime = logTime(r, 20*time.Microsecond, 2*ms)
@@ -27,8 +27,8 @@ func (d *generator) degraded() {
 	if slowDisks == 0 || random.OneIn(r, 2) {
 		s.Latency = random.Pick(r, logTime(r, ms, 150*ms), random.Pick(r, 15*ms, 40*ms, 150*ms))
 	}
-	d.steadyLoad(random.New(d.seed, random.GenerateWorkload, 0))
-	d.clocks(random.New(d.seed, random.GenerateClocks, 0))
+	d.steadyLoad(random.New(d.seed, random.GenerateWorkload, streamWorkload))
+	d.clocks(random.New(d.seed, random.GenerateClocks, streamClocks))
 
 	failure := random.Pick(r, "crash-leader", "pause-leader", crashFastFollower, crashFastFollower)
 	s.GrantWithin = s.degradedOutage(slowSync, failure != crashFastFollower)

@@ -19,10 +19,10 @@ var neighbourhoods = [][]string{{"/a", "/a/b"}, {"/s/1", "/s/x{1}", "/s/1/y"}, {
 // federation generates a federation with continuous range moves.
 func (d *generator) federation() {
 	s, usual := &d.plan.Settings, DefaultSettings()
-	d.settings(random.New(d.seed, random.GenerateSettings, 0))
-	d.catchUp(random.New(d.seed, random.GenerateCluster, 3))
-	d.bounds(random.New(d.seed, random.GenerateSettings, 1))
-	r := random.New(d.seed, random.GenerateCluster, 0)
+	d.settings(random.New(d.seed, random.GenerateSettings, streamSettings))
+	d.catchUp(random.New(d.seed, random.GenerateCluster, streamCatchUp))
+	d.bounds(random.New(d.seed, random.GenerateSettings, streamTinyLimits))
+	r := random.New(d.seed, random.GenerateCluster, streamCluster)
 	s.Clusters = random.Pick(r, 2, 2, 3)
 	s.Voters = random.Pick(r, 1, 3)
 	s.Duration = cmp.Or(d.limits.Duration, s.Duration)
@@ -46,13 +46,13 @@ func (d *generator) federation() {
 	if s.Voters > 1 && !m.loses && d.limits.Can.Has(fault.CanChangeMembers) {
 		s.Spares = 1
 	}
-	d.routedWorkload(random.New(d.seed, random.GenerateWorkload, 0))
-	d.routedHTTP(random.New(d.seed, random.GenerateWorkload, 10))
-	d.rogues(random.New(d.seed, random.GenerateWorkload, 70), "/s/rogue{1}")
-	d.records(random.New(d.seed, random.GenerateWorkload, 40))
-	d.clocks(random.New(d.seed, random.GenerateClocks, 0))
-	m.generate(random.New(d.seed, random.GenerateFaults, 0))
-	m.administer(random.New(d.seed, random.GenerateFaults, 70))
+	d.routedWorkload(random.New(d.seed, random.GenerateWorkload, streamWorkload))
+	d.routedHTTP(random.New(d.seed, random.GenerateWorkload, streamHTTPSessions))
+	d.rogues(random.New(d.seed, random.GenerateWorkload, streamRogueClients), "/s/rogue{1}")
+	d.records(random.New(d.seed, random.GenerateWorkload, streamRecords))
+	d.clocks(random.New(d.seed, random.GenerateClocks, streamClocks))
+	m.generate(random.New(d.seed, random.GenerateFaults, streamFaults))
+	m.administer(random.New(d.seed, random.GenerateFaults, streamAdminChanges))
 }
 
 // routedWorkload generates three workers per client: one with explicit sessions, one that uses

@@ -110,7 +110,7 @@ func (d *generator) oppose(r *rand.Rand) {
 
 // concentrateLocks consistently remaps most locks onto a few related paths.
 func (d *generator) concentrateLocks(r *rand.Rand) {
-	names := random.New(d.seed, random.GenerateWorkload, 82)
+	names := random.New(d.seed, random.GenerateWorkload, streamLookalikePaths)
 	sibling := lookalike(names, "/a")
 	family := []string{"/a", "/a/b", "/a/b/c", lookalike(names, "/a/b"), sibling, sibling + "/c"}
 	moved := map[string]string{}

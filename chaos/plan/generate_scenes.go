@@ -22,7 +22,7 @@ const (
 
 // load generates a workload that saturates a healthy cluster, using both private and contended locks.
 func (d *generator) load() {
-	r := random.New(d.seed, random.GenerateWorkload, 0)
+	r := random.New(d.seed, random.GenerateWorkload, streamWorkload)
 	for i := range most(d.limits.MaxClients, loadClients) {
 		for j := range loadWorkers {
 			w := Worker{Client: named("c", i+1), Name: named("w", j+1)}
@@ -50,7 +50,7 @@ func (d *generator) rates(rate fault.Rate) {
 	s.Grace = GraceSmallest
 	s.CoreClients = 64
 	clients := most(d.limits.MaxClients, ratesClients)
-	r := random.New(d.seed, random.GenerateClocks, 0)
+	r := random.New(d.seed, random.GenerateClocks, streamClocks)
 	for _, n := range s.Nodes() {
 		// Fast nodes expire sessions early. Followers' clocks do not matter, but any node may
 		// become leader.
@@ -69,7 +69,7 @@ func (d *generator) rates(rate fault.Rate) {
 	if rate > fault.Bound {
 		acts = ratesActsBeyond
 	}
-	r = random.New(d.seed, random.GenerateWorkload, 0)
+	r = random.New(d.seed, random.GenerateWorkload, streamWorkload)
 	for i := range clients {
 		for j := range ratesWorkers {
 			// Workers with the same number compete for one lock.

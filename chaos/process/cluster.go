@@ -93,7 +93,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.relay = relay.New(p.Settings.Link(fault.LinkQuality{}), random.New(p.Seed, random.ForNetwork, 0))
+	w.relay = relay.New(p.Settings.Link(fault.LinkQuality{}), random.New(p.Seed, random.ForNetwork, streamRelay))
 	if err := w.createMachines(); err != nil {
 		w.End()
 		return nil, err

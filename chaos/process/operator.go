@@ -22,6 +22,9 @@ import (
 // operator is the name of the admin client, which is not subject to faults.
 const operator = "operator"
 
+// streamOperator is the operator's stream of random.ForClients.
+const streamOperator = 0
+
 // initCluster waits for the nodes to start, and creates the cluster.
 func (w *Cluster) initCluster(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -79,7 +82,7 @@ func (w *Cluster) operate(ctx context.Context) (*client.Client, error) {
 	settings := client.DefaultConfig(slices.Sorted(maps.Values(w.addresses()))...)
 	settings.Cluster, settings.Agent = clusterName, operator
 	c, err := client.New(ctx, settings, client.Deps{
-		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.ForClients, 0), Logger: logger,
+		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.ForClients, streamOperator), Logger: logger,
 		Closed: func() { network.Close() },
 	})
 	if err != nil {

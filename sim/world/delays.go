@@ -9,6 +9,9 @@ import (
 	"lockstep/chaos/random"
 )
 
+// The streams of random.ForDelays.
+const streamIODelays, streamMutexDelays = 0, 1
+
 // delays inserts small random delays before network and disk operations, to vary how operations
 // interleave between runs.
 type delays struct {

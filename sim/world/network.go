@@ -18,6 +18,9 @@ import (
 	"lockstep/transport/simnet/datagrams"
 )
 
+// The streams of random.ForNetwork.
+const streamUDP, streamTCP, streamConnFaults = 0, 1, 2
+
 // network carries TCP and UDP traffic between machines, and applies faults to both. The maps are
 // read-only once all machines have joined.
 type network struct {
@@ -44,9 +47,9 @@ func (n *network) build(p plan.Plan) (err error) {
 	}
 	udp := datagrams.DefaultConfig()
 	udp.Latency, udp.MTU = s.Latency, max(s.MTU, datagrams.MinMTU)
-	n.udp = datagrams.New(deps(0), udp)
-	n.tcp = simnet.NewWith(deps(1), simnet.Config{Latency: s.Latency, SocketBuffer: socketBuffer(s), TCP: tcpConfig(s)})
-	n.chance = random.New(p.Seed, random.ForNetwork, 2)
+	n.udp = datagrams.New(deps(streamUDP), udp)
+	n.tcp = simnet.NewWith(deps(streamTCP), simnet.Config{Latency: s.Latency, SocketBuffer: socketBuffer(s), TCP: tcpConfig(s)})
+	n.chance = random.New(p.Seed, random.ForNetwork, streamConnFaults)
 	n.hosts = map[string]*host{}
 	n.names = map[string]string{}
 	n.worse = map[direction]*fault.LinkQuality{}

@@ -131,8 +131,10 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		plan: p, record: deps.Monitors.Recorder(deps.Record), transports: deps.Monitors,
 		resources: workload.NewGuarded(), healed: make(chan struct{}), cuts: make(map[direction]bool),
 		closeClients: make(chan struct{}), endClients: make(chan struct{}),
-		delays:      delays{chance: random.New(p.Seed, random.ForDelays, 0), share: p.Settings.DelayShare, limit: p.Settings.DelayMost},
-		mutexDelays: mutexDelays{chance: random.New(p.Seed, random.ForDelays, 1), next: map[uint32]time.Duration{}},
+		delays: delays{
+			chance: random.New(p.Seed, random.ForDelays, streamIODelays), share: p.Settings.DelayShare, limit: p.Settings.DelayMost,
+		},
+		mutexDelays: mutexDelays{chance: random.New(p.Seed, random.ForDelays, streamMutexDelays), next: map[uint32]time.Duration{}},
 	}
 	if p.Settings.Federated() {
 		c.record = newDispatcher(c, deps.Record)
