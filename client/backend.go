@@ -12,15 +12,15 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
-	"lockstep/client/internal/backend"
 	"lockstep/client/validity"
+	"lockstep/internal/clientapi"
 	"lockstep/transport"
 )
 
-// backendHandle is an alias so that embedding it adds no exported field.
-type backendHandle = backend.Handle[internalAPI]
+// apiHandle is an alias so that embedding it adds no exported field.
+type apiHandle[API any] = clientapi.Handle[API]
 
-// internalAPI is exposed to subpackages through backend.Of. The op and path arguments of its methods
+// internalAPI is exposed to other packages through clientapi.Of. The op and path arguments of its methods
 // appear in error messages.
 type internalAPI struct {
 	target Target
@@ -30,10 +30,24 @@ type internalAPI struct {
 	session *Session
 }
 
-// InSession returns a copy that uses s for writes.
-func (b internalAPI) InSession(s *Session) internalAPI {
-	b.session = s
-	return b
+// sessionAPI is the internal API of a Session. It sends writes in that session.
+type sessionAPI struct{ internalAPI }
+
+func (b sessionAPI) Credential() clientapi.Credential {
+	return clientapi.Credential{Session: uint64(b.session.id), Secret: b.session.secret, Cluster: b.Origin()}
+}
+
+// UseFullHolds disables the safety margin on a new session's hold limits. Use it only if the caller
+// stops working before HeldUntil, or to test the exact limit.
+func (b sessionAPI) UseFullHolds() {
+	b.session.mu.Lock()
+	defer b.session.mu.Unlock()
+	b.session.fullHolds = true
+}
+
+// Abandon invalidates the session and stops its heartbeats without notifying the server.
+func (b sessionAPI) Abandon() {
+	b.session.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 }
 
 func (b internalAPI) Agent() string { return b.cluster.cfg.Agent }
@@ -124,13 +138,13 @@ func (b internalAPI) Owner(ctx context.Context, prefix string) (*Cluster, error)
 	return c.For(ctx, prefix)
 }
 
-func (o readOptions) params() backend.ReadParams {
-	return backend.ReadParams{Consistency: o.consistency(), PageSize: o.page, WithoutLeases: o.noLeases}
+func (o readOptions) params() clientapi.ReadParams {
+	return clientapi.ReadParams{Consistency: o.consistency(), PageSize: o.page, WithoutLeases: o.noLeases}
 }
 
 // Read sends a read to the home cluster.
 func (b internalAPI) Read(
-	ctx context.Context, op, path string, opts []ReadOption, build backend.BuildRead,
+	ctx context.Context, op, path string, opts []ReadOption, build clientapi.BuildRead,
 ) (*lockstepv1.NodeFrame, error) {
 	options := readOptionsOf(opts)
 	return read(ctx, b.cluster, op, path, options, build(options.params()), wholeFrame)
@@ -139,7 +153,7 @@ func (b internalAPI) Read(
 // ReadOnce is like Read, but does not retry if the path is moving between clusters. Gather handles
 // those retries.
 func (b internalAPI) ReadOnce(
-	ctx context.Context, op, path string, opts []ReadOption, build backend.BuildRead,
+	ctx context.Context, op, path string, opts []ReadOption, build clientapi.BuildRead,
 ) (*lockstepv1.NodeFrame, error) {
 	options := readOptionsOf(opts)
 	return readOwn(ctx, b.cluster, op, path, options, build(options.params()), wholeFrame)
@@ -147,7 +161,7 @@ func (b internalAPI) ReadOnce(
 
 // ReadAtOwner sends a read to the owner of its path, and also returns that cluster.
 func (b internalAPI) ReadAtOwner(
-	ctx context.Context, op, path string, opts []ReadOption, build backend.BuildRead,
+	ctx context.Context, op, path string, opts []ReadOption, build clientapi.BuildRead,
 ) (*lockstepv1.NodeFrame, *Cluster, error) {
 	options := readOptionsOf(opts)
 	return readAtOwner(ctx, b.target, op, path, options, build(options.params()), wholeFrame)
@@ -157,9 +171,9 @@ func (b internalAPI) ReadAtOwner(
 // responses agree on which cluster owns each path, and then calls accept for each response.
 func (b internalAPI) Gather(
 	ctx context.Context, op, prefix string, opts []ReadOption,
-	fetch func(ctx context.Context, c *Cluster, alone bool) (backend.Response, error), accept func(*Cluster, backend.Response),
+	fetch func(ctx context.Context, c *Cluster, alone bool) (clientapi.Response, error), accept func(*Cluster, clientapi.Response),
 ) (ReadInfo, error) {
-	g := prefixRead[backend.Response]{target: b.target, op: op, prefix: prefix, options: readOptionsOf(opts), fetch: fetch}
+	g := prefixRead[clientapi.Response]{target: b.target, op: op, prefix: prefix, options: readOptionsOf(opts), fetch: fetch}
 	shares, err := g.gather(ctx)
 	if err != nil {
 		return ReadInfo{}, err

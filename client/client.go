@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"lockstep/api/routes"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // Client is a connection to Lockstep. In a federation, where paths are sharded across clusters, it
 // routes each request to the [Cluster] that owns the path. A Client is safe for concurrent use.
 type Client struct {
-	backendHandle
+	apiHandle[internalAPI]
 
 	home     *Cluster
 	router   *router
@@ -36,7 +36,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	}
 	home := newCluster(cfg, deps)
 	c := &Client{home: home, router: &router{home: home, learned: make(chan struct{})}}
-	c.backendHandle = backend.NewHandle(internalAPI{target: c, cluster: home})
+	c.apiHandle = clientapi.NewHandle(internalAPI{target: c, cluster: home})
 	c.router.attach(home)
 	home.start()
 	if cfg.InBackground {

@@ -12,8 +12,8 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/client/internal/backend"
 	"lockstep/client/validity"
+	"lockstep/internal/clientapi"
 	"lockstep/transport"
 )
 
@@ -21,7 +21,7 @@ import (
 // and watches include only the paths that the cluster owns, and requests for other paths fail with
 // [ReasonMoved]. It is safe for concurrent use and is closed along with its Client.
 type Cluster struct {
-	backendHandle
+	apiHandle[internalAPI]
 
 	// standalone is set if the cluster is not managed by a Client's router. Its requests fail with
 	// ReasonMoving instead of waiting for a move to finish, and reportHealth and sameClient are nil.
@@ -97,7 +97,7 @@ func newCluster(cfg Config, deps Deps) *Cluster {
 		cfg: cfg, deps: deps, rng: &rng{rng: deps.Rand}, log: deps.Logger, name: cfg.Cluster, endpoints: cfg.Endpoints,
 		standalone: true, reloading: make(chan struct{}, 1), lastOwner: new(atomic.Uint64),
 	}
-	c.backendHandle = backend.NewHandle(internalAPI{target: c, cluster: c})
+	c.apiHandle = clientapi.NewHandle(internalAPI{target: c, cluster: c})
 	c.defaultSession.sem = make(chan struct{}, 1)
 	c.lastOwner.Store(uint64(firstAutomaticOwner) - 1)
 	if c.log == nil {

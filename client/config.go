@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -160,7 +160,7 @@ type Deps struct {
 	Clusters func() []ConfiguredCluster
 	// Observer, if not nil, is notified of all traffic between the client and the nodes. It is only used
 	// by this module's tests.
-	Observer clienthooks.Observer
+	Observer clientapi.Observer
 
 	// dials is shared by all clients that Open returns.
 	dials *dialLimiter

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/transport"
 )
 
@@ -279,20 +279,20 @@ func (l *link) observeRequestLocked(c *call, n *conn) {
 	if c.name == 0 {
 		c.name = l.cluster.lastCall.Add(1)
 	}
-	o.Request(clienthooks.Sending{Call: c.name, Attempt: c.attempts + 1, Node: n.node(), Frame: &c.frame})
+	o.Request(clientapi.Sending{Call: c.name, Attempt: c.attempts + 1, Node: n.node(), Frame: &c.frame})
 }
 
 // observeResponse reports a response that arrived on n.
 func (l *link) observeResponse(c *call, n *conn, f *lockstepv1.NodeFrame) {
 	if o := l.cluster.deps.Observer; o != nil {
-		o.Response(clienthooks.Sending{Call: c.name, Attempt: c.attempts, Node: n.node(), Frame: &c.frame}, f)
+		o.Response(clientapi.Sending{Call: c.name, Attempt: c.attempts, Node: n.node(), Frame: &c.frame}, f)
 	}
 }
 
 // observeAcknowledged reports an acknowledgment to the observer. sent is the send time on the observer's clock.
-func (s *Session) observeAcknowledged(what clienthooks.Acknowledged, sent time.Duration, behind bool) {
+func (s *Session) observeAcknowledged(what clientapi.Acknowledged, sent time.Duration, behind bool) {
 	if o := s.cluster.deps.Observer; o != nil {
-		o.Acknowledged(clienthooks.Acknowledgement{
+		o.Acknowledged(clientapi.Acknowledgement{
 			Session: uint64(s.id), What: what, Sent: sent,
 			TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Behind: behind,
 		})
@@ -302,31 +302,8 @@ func (s *Session) observeAcknowledged(what clienthooks.Acknowledged, sent time.D
 // observeChangeLocked reports the session's state.
 func (s *Session) observeChangeLocked() {
 	if o := s.cluster.deps.Observer; o != nil {
-		o.SessionChanged(clienthooks.SessionChange{
+		o.SessionChanged(clientapi.SessionChange{
 			Session: uint64(s.id), State: uint8(s.state), TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Cause: s.cause,
 		})
 	}
-}
-
-// hooksHandle gives the embedded field an unexported name.
-type hooksHandle = clienthooks.SessionHandle
-
-// sessionHooks implements clienthooks.SessionHooks.
-type sessionHooks struct{ session *Session }
-
-func (h sessionHooks) Credential() clienthooks.Credential {
-	s := h.session
-	return clienthooks.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: s.cluster.origin().Cluster}
-}
-
-func (h sessionHooks) UseFullHolds() {
-	h.session.mu.Lock()
-	defer h.session.mu.Unlock()
-	h.session.fullHolds = true
-}
-
-func (h sessionHooks) FailIfMoving() { h.session.failIfMoving = true }
-
-func (h sessionHooks) Abandon() {
-	h.session.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 func TestAnotherClusterOfTheSameNameIsRejected(t *testing.T) {
@@ -16,10 +16,10 @@ func TestAnotherClusterOfTheSameNameIsRejected(t *testing.T) {
 		s := newService(t, "n1")
 		c := s.connect(t, "c") // the node has no cluster ID yet
 		s.with(func() { s.clusterID = "first" })
-		_, err := backend.Of(c).Status(t.Context(), "n1:1")
+		_, err := clientapi.Of(c).Status(t.Context(), "n1:1")
 		require.NoError(t, err)
 		s.with(func() { s.clusterID = "second" })
-		_, err = backend.Of(c).Status(t.Context(), "n1:1")
+		_, err = clientapi.Of(c).Status(t.Context(), "n1:1")
 		require.ErrorIs(t, err, ReasonWrongCluster)
 		assert.ErrorContains(t, err, "its ID is second, but this client expects first")
 		s.with(func() { assert.Equal(t, "first", s.hello.GetClusterId(), "nodes can reject the client, too") })
@@ -41,7 +41,7 @@ func TestRestoredClusterMayHaveAnotherID(t *testing.T) {
 		s.with(func() { s.epoch, s.clusterID = s.epoch+1, "second" })
 		s.net.CutConnections("c", "n1")
 		c.session(t)
-		_, err := backend.Of(c).Status(t.Context(), "n1:1")
+		_, err := clientapi.Of(c).Status(t.Context(), "n1:1")
 		require.NoError(t, err)
 		s.with(func() { assert.Equal(t, "second", s.hello.GetClusterId()) })
 	})
@@ -59,7 +59,7 @@ func TestInactiveEpochIsRejected(t *testing.T) {
 		c := s.connect(t, "c")
 		session := c.session(t)
 		restored(9, "")
-		status, err := backend.Of(c).Status(t.Context(), "n1:1")
+		status, err := clientapi.Of(c).Status(t.Context(), "n1:1")
 		require.NoError(t, err, "an operator may ask the restored node")
 		assert.EqualValues(t, 9, status.Epoch)
 		assert.EqualValues(t, 7, c.Home().Epoch())

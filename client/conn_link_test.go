@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 	"lockstep/transport"
 	"lockstep/transport/simnet"
 )
@@ -385,14 +385,14 @@ func TestStatusOfOneNode(t *testing.T) {
 		s := newService(t, "n1", "n2")
 		c := s.connect(t, "c")
 		pass(time.Second) // let the client find the leader
-		st, err := backend.Of(c).Status(t.Context(), "n2:1")
+		st, err := clientapi.Of(c).Status(t.Context(), "n2:1")
 		require.NoError(t, err)
 		assert.Equal(t, "n2", st.Node)
 		assert.Equal(t, "n1", st.Leader.Node)
-		st, err = backend.Of(c).Status(t.Context(), "")
+		st, err = clientapi.Of(c).Status(t.Context(), "")
 		require.NoError(t, err)
 		assert.Equal(t, "n1", st.Node)
-		_, err = backend.Of(c).Status(t.Context(), "nowhere:1")
+		_, err = clientapi.Of(c).Status(t.Context(), "nowhere:1")
 		require.ErrorIs(t, err, ErrUnavailable)
 	})
 }
@@ -416,7 +416,7 @@ func TestStatusOfABusyNode(t *testing.T) {
 		c := newService(t, "n1").connect(t, "c")
 		pass(time.Second)
 		c.home.deps.Network = &busyNetwork{c.home.deps.Network, 3}
-		st, err := backend.Of(c).Status(t.Context(), "n1:1")
+		st, err := clientapi.Of(c).Status(t.Context(), "n1:1")
 		require.NoError(t, err)
 		assert.Equal(t, "n1", st.Node)
 	})

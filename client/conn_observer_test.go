@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/transport/simnet"
 )
 
@@ -25,40 +25,40 @@ type recordingObserver struct {
 
 	mu       sync.Mutex
 	lines    []string
-	requests map[clienthooks.Sending]bool
-	acks     []clienthooks.Acknowledgement
+	requests map[clientapi.Sending]bool
+	acks     []clientapi.Acknowledgement
 	ackedAt  []time.Duration
 	states   []State
 }
 
-var _ clienthooks.Observer = (*recordingObserver)(nil)
+var _ clientapi.Observer = (*recordingObserver)(nil)
 
 func (n *recordingObserver) Now() time.Duration { return mono.Since(n.start) }
 
-func (n *recordingObserver) Request(s clienthooks.Sending) {
+func (n *recordingObserver) Request(s clientapi.Sending) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lines = append(n.lines, fmt.Sprintf("%d.%d to %s: %T", s.Call, s.Attempt, s.Node, s.Frame.GetBody()))
-	n.requests[clienthooks.Sending{Call: s.Call, Attempt: s.Attempt}] = true
+	n.requests[clientapi.Sending{Call: s.Call, Attempt: s.Attempt}] = true
 }
 
-func (n *recordingObserver) Response(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
+func (n *recordingObserver) Response(s clientapi.Sending, f *lockstepv1.NodeFrame) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lines = append(n.lines, fmt.Sprintf("%d.%d from %s: %T to %T", s.Call, s.Attempt, s.Node, f.GetBody(), s.Frame.GetBody()))
-	if !n.requests[clienthooks.Sending{Call: s.Call, Attempt: s.Attempt}] {
+	if !n.requests[clientapi.Sending{Call: s.Call, Attempt: s.Attempt}] {
 		n.lines = append(n.lines, "an answer to what was never asked")
 	}
 }
 
-func (n *recordingObserver) Acknowledged(a clienthooks.Acknowledgement) {
+func (n *recordingObserver) Acknowledged(a clientapi.Acknowledgement) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.acks = append(n.acks, a)
 	n.ackedAt = append(n.ackedAt, n.Now())
 }
 
-func (n *recordingObserver) SessionChanged(c clienthooks.SessionChange) {
+func (n *recordingObserver) SessionChanged(c clientapi.SessionChange) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.states = append(n.states, State(c.State))
@@ -67,7 +67,7 @@ func (n *recordingObserver) SessionChanged(c clienthooks.SessionChange) {
 // observed starts a client process with an observer on the given host.
 func (s *service) observed(t *testing.T, host string) (*Client, *recordingObserver) {
 	t.Helper()
-	n := &recordingObserver{start: mono.Now(), requests: make(map[clienthooks.Sending]bool)}
+	n := &recordingObserver{start: mono.Now(), requests: make(map[clientapi.Sending]bool)}
 	cfg := DefaultConfig(s.nodes[0].GetAddress())
 	c, err := New(t.Context(), cfg, Deps{
 		Network: s.net.Host(host, simnet.AsClient(host)), Clocks: realClocks(),
@@ -145,7 +145,7 @@ func TestObserverSeesHeartbeatSendTimes(t *testing.T) {
 		pass(5 * time.Second)
 		require.GreaterOrEqual(t, len(n.acks), 4)
 		opening := n.acks[0]
-		assert.Equal(t, clienthooks.AcknowledgedOpening, opening.What)
+		assert.Equal(t, clientapi.AcknowledgedOpening, opening.What)
 		assert.Equal(t, begun, opening.Sent)
 		for i, a := range n.acks {
 			assert.Equal(t, session.ID(), SessionID(a.Session))
@@ -153,7 +153,7 @@ func TestObserverSeesHeartbeatSendTimes(t *testing.T) {
 			assert.Equal(t, 2*time.Second, a.Grace)
 			assert.Equal(t, 10*time.Millisecond, n.ackedAt[i]-a.Sent, "must be the send time, not the response time")
 			if i > 0 {
-				assert.Equal(t, clienthooks.AcknowledgedHeartbeat, a.What)
+				assert.Equal(t, clientapi.AcknowledgedHeartbeat, a.What)
 				assert.Greater(t, a.Sent, n.acks[i-1].Sent)
 			}
 		}
@@ -183,7 +183,7 @@ type interrupter struct {
 	end context.CancelFunc
 }
 
-func (i *interrupter) Response(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
+func (i *interrupter) Response(s clientapi.Sending, f *lockstepv1.NodeFrame) {
 	i.recordingObserver.Response(s, f)
 	if f.GetProblem() != nil && i.end != nil {
 		i.end()
@@ -197,7 +197,7 @@ func (i *interrupter) Response(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
 func TestResponseRacesWithCancellation(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
-		i := &interrupter{recordingObserver: &recordingObserver{start: mono.Now(), requests: make(map[clienthooks.Sending]bool)}}
+		i := &interrupter{recordingObserver: &recordingObserver{start: mono.Now(), requests: make(map[clientapi.Sending]bool)}}
 		c, err := New(t.Context(), DefaultConfig(s.nodes[0].GetAddress()), Deps{
 			Network: s.net.Host("c", simnet.AsClient("c")), Clocks: realClocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: i,
 		})
@@ -233,5 +233,5 @@ func TestResponseRacesWithCancellation(t *testing.T) {
 	})
 }
 
-// Dialed implements clienthooks.Observer.
-func (*recordingObserver) Dialed(string) clienthooks.Observer { return nil }
+// Dialed implements clientapi.Observer.
+func (*recordingObserver) Dialed(string) clientapi.Observer { return nil }

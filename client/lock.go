@@ -76,7 +76,7 @@ func (s *Session) acquire(ctx context.Context, options lockOptions, locks ...*Lo
 		return nil, err
 	}
 	return call.run(ctx, func(ctx context.Context) (grants []*Grant, err error) {
-		q := routed{op: "acquire", path: locks[0].path, wait: options.wait, failIfMoving: options.failIfMoving || s.failIfMoving}
+		q := routed{op: "acquire", path: locks[0].path, wait: options.wait, failIfMoving: options.failIfMoving}
 		err = s.route(ctx, q, func(wait time.Duration) (err error) {
 			wait, err = call.turn.await(ctx, s.cluster, wait)
 			if err != nil {

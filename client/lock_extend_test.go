@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/nodes/nodestest"
 )
 
@@ -29,7 +29,7 @@ func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
 		<-mono.After(10 * time.Second) // let the cluster settle
 		h.client, h.host = h.connect(t)
 		s := session(t, h.client, client.WithTTL(10*time.Minute))
-		clienthooks.UseFullHolds(s)
+		clientapi.Of(s).UseFullHolds()
 		var err error
 		h.grant, err = s.Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
 		require.NoError(t, err)

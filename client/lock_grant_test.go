@@ -11,14 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 )
 
 func TestImmediateGrantHoldStartsAtFirstSend(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		session := s.connect(t, "c").session(t)
-		clienthooks.UseFullHolds(session)
+		clientapi.Of(session).UseFullHolds()
 		s.net.SetLatency("c", "n1", 200*time.Millisecond)
 		s.net.SetLatency("n1", "c", 200*time.Millisecond)
 		sent := mono.Now()
@@ -48,7 +48,7 @@ func TestHoldIsNotMovedByRetries(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		session := s.connect(t, "c").session(t)
-		clienthooks.UseFullHolds(session)
+		clientapi.Of(session).UseFullHolds()
 		sent := mono.Now()
 		drop := true
 		s.with(func() {

@@ -17,7 +17,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 	"lockstep/internal/clientconfig"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
@@ -369,7 +369,7 @@ func TestOpenUsesConfiguredClusters(t *testing.T) {
 		home, err := client.Open(t.Context(), client.WithConfigFile(file), client.WithCluster("home"), client.WithBackgroundConnect())
 		require.NoError(t, err)
 		t.Cleanup(func() { home.Close() })
-		other, disconnect, err := backend.Of(home).Dial("test", nil)
+		other, disconnect, err := clientapi.Of(home).Dial("test", nil)
 		if err == nil {
 			t.Cleanup(disconnect)
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 const (
@@ -45,7 +45,7 @@ type routed struct {
 // Target is the destination for requests from packages admin and inspect. It is either a [*Client],
 // which routes requests by path, or a single [*Cluster].
 type Target interface {
-	backend.Provider[internalAPI]
+	clientapi.Provider[internalAPI]
 
 	// homeCluster returns the cluster for requests without a path.
 	homeCluster() *Cluster

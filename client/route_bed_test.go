@@ -19,7 +19,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
 	"lockstep/client/clienttest"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/nodes/nodestest"
 )
 
@@ -175,17 +175,17 @@ type routeCounter struct{ dials, tables, redirects atomic.Int32 }
 
 func (n *routeCounter) attach(_ *client.Config, deps *client.Deps) { deps.Observer = n }
 
-func (*routeCounter) Now() time.Duration                       { return 0 }
-func (*routeCounter) Request(clienthooks.Sending)              {}
-func (*routeCounter) Acknowledged(clienthooks.Acknowledgement) {}
-func (*routeCounter) SessionChanged(clienthooks.SessionChange) {}
+func (*routeCounter) Now() time.Duration                     { return 0 }
+func (*routeCounter) Request(clientapi.Sending)              {}
+func (*routeCounter) Acknowledged(clientapi.Acknowledgement) {}
+func (*routeCounter) SessionChanged(clientapi.SessionChange) {}
 
-func (n *routeCounter) Dialed(string) clienthooks.Observer {
+func (n *routeCounter) Dialed(string) clientapi.Observer {
 	n.dials.Add(1)
 	return n
 }
 
-func (n *routeCounter) Response(_ clienthooks.Sending, f *lockstepv1.NodeFrame) {
+func (n *routeCounter) Response(_ clientapi.Sending, f *lockstepv1.NodeFrame) {
 	if f.GetRoutes() != nil {
 		n.tables.Add(1)
 	}

@@ -10,11 +10,11 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // share is one cluster's response to a read of a prefix.
-type share[A backend.Response] struct {
+type share[A clientapi.Response] struct {
 	from     *Cluster
 	response A
 	// table is the cluster's routing table, which determines the paths included in the response. It is
@@ -24,7 +24,7 @@ type share[A backend.Response] struct {
 }
 
 // prefixRead is a prefix read that may span several clusters.
-type prefixRead[A backend.Response] struct {
+type prefixRead[A clientapi.Response] struct {
 	target     Target
 	op, prefix string
 	options    readOptions
@@ -118,7 +118,7 @@ func (g prefixRead[A]) learn(r *router, latest routes.Routes, shares []share[A])
 
 // covering returns one response for each cluster that owns paths under prefix. It returns nil if a
 // response is missing or its routing table disagrees with the given routes.
-func covering[A backend.Response](all routes.Routes, prefix string, shares []share[A]) (complete []share[A]) {
+func covering[A clientapi.Response](all routes.Routes, prefix string, shares []share[A]) (complete []share[A]) {
 	if len(shares) == 1 && shares[0].err == nil && shares[0].table.ServesAll(prefix) {
 		return shares
 	}
@@ -133,7 +133,7 @@ func covering[A backend.Response](all routes.Routes, prefix string, shares []sha
 }
 
 // readOf returns the ReadInfo for shares[i], with Parts populated if there are several shares.
-func readOf[A backend.Response](shares []share[A], i int) ReadInfo {
+func readOf[A clientapi.Response](shares []share[A], i int) ReadInfo {
 	read := shares[i].from.origin().readInfo(shares[i].response.GetInfo())
 	if len(shares) > 1 {
 		for _, s := range shares {
@@ -156,7 +156,7 @@ func inParallel(clusters []*Cluster, do func(i int, cluster *Cluster)) {
 // pathItem is an item in a listing sorted by path.
 type pathItem interface{ GetPath() string }
 
-// GetInfo implements backend.Response.
+// GetInfo implements clientapi.Response.
 func (p page[T]) GetInfo() *lockstepv1.ReadInfo { return p.read }
 
 // listByPath is like paged, but merges the pages of all clusters that have paths at or below prefix.
@@ -172,7 +172,7 @@ func listByPath[T pathItem, U any](
 		}
 		err := m.begin(ctx)
 		for err == nil {
-			i := backend.FirstOf(m.unread, func(a, b T) int { return strings.Compare(a.GetPath(), b.GetPath()) })
+			i := clientapi.FirstOf(m.unread, func(a, b T) int { return strings.Compare(a.GetPath(), b.GetPath()) })
 			l.read = m.reads[max(i, 0)]
 			if i < 0 {
 				return

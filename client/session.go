@@ -13,7 +13,7 @@ import (
 
 // Session holds locks and is kept alive by background heartbeats. It is safe for concurrent use.
 type Session struct {
-	hooksHandle
+	apiHandle[sessionAPI]
 
 	cluster *Cluster
 	link    *link
@@ -49,10 +49,8 @@ type Session struct {
 	stopBy time.Time
 
 	// fullHolds keeps grants valid until their hold limit, with no stop margin. It is set by
-	// clienthooks.UseFullHolds.
+	// sessionAPI.UseFullHolds.
 	fullHolds bool
-	// failIfMoving disables acquire retries after ReasonMoving. It is set by clienthooks.FailIfMoving.
-	failIfMoving bool
 
 	lifetime lifetime
 	feed     feed

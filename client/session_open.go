@@ -9,7 +9,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/internal/testprobe"
 )
 
@@ -94,7 +94,7 @@ func (o sessionOptions) check() error {
 func (c *Cluster) newOpening(secret []byte) *openRequest {
 	s := &Session{cluster: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
 	s.feed.session = s
-	s.hooksHandle = clienthooks.NewSessionHandle(sessionHooks{s})
+	s.apiHandle = clientapi.NewHandle(sessionAPI{internalAPI{target: c, cluster: c, session: s}})
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &openRequest{query: newQuery("open session", ""), opens: s}
 	o.handler = o
@@ -115,7 +115,7 @@ func (o *openRequest) init(f *lockstepv1.NodeFrame) error {
 	s.lifetime.ttl, s.lifetime.grace = time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs())
 	s.interval = heartbeatInterval(s.lifetime.ttl, s.lifetime.grace)
 	s.feed.seen = position(opened.GetPosition())
-	s.observeAcknowledged(clienthooks.AcknowledgedOpening, o.stamp, false /* behind */)
+	s.observeAcknowledged(clientapi.AcknowledgedOpening, o.stamp, false /* behind */)
 	// The server starts the TTL at commit time, which is after our first send, so the response is
 	// equivalent to an acknowledged heartbeat.
 	s.lifetime.span = validity.Since(o.first, validity.SessionLength(s.lifetime.ttl, s.lifetime.grace))

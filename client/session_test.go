@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 	"lockstep/internal/logpos"
 	"lockstep/transport/simnet"
 )
@@ -389,7 +389,7 @@ func TestClosedClient(t *testing.T) {
 		assert.ErrorIs(t, session.End(t.Context()), ReasonClosed)
 		_, err := c.NewSession(t.Context())
 		require.ErrorIs(t, err, ReasonClosed)
-		_, err = backend.Of(c).Status(t.Context(), "")
+		_, err = clientapi.Of(c).Status(t.Context(), "")
 		require.ErrorIs(t, err, ReasonClosed)
 		for _, err := range c.Watch(t.Context(), "/") {
 			require.ErrorIs(t, err, ReasonClosed)

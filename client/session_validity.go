@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/internal/testprobe"
 )
 
@@ -53,7 +53,7 @@ func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lo
 	if behind {
 		testprobe.Reached(testprobe.ClientBeatOvertookEvents)
 	}
-	s.observeAcknowledged(clienthooks.AcknowledgedHeartbeat, stamp, behind)
+	s.observeAcknowledged(clientapi.AcknowledgedHeartbeat, stamp, behind)
 	now := s.cluster.now()
 	if s.state == StateJeopardy && s.lifetime.span != (validity.Span{}) {
 		testprobe.Reached(testprobe.ClientHeardWhileInJeopardy)

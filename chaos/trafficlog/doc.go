@@ -1,3 +1,3 @@
-// Package trafficlog implements a clienthooks.Observer that records client traffic as history events.
+// Package trafficlog implements a clientapi.Observer that records client traffic as history events.
 // The per-message conversions are generated from the protocol definition by tools/generate.
 package trafficlog

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/linearizability/history"
 )
 
@@ -20,7 +20,7 @@ type Observer struct {
 	dialed *atomic.Uint64
 }
 
-var _ clienthooks.Observer = (*Observer)(nil)
+var _ clientapi.Observer = (*Observer)(nil)
 
 // New returns an observer for the named client process. The incarnation starts at 1 and increases with
 // each restart. The now function must read the run's reference clock.
@@ -28,8 +28,8 @@ func New(process string, incarnation uint64, record history.Recorder, now func()
 	return &Observer{process: process, record: record, now: now, base: (incarnation - 1) << 32, dialed: new(atomic.Uint64)}
 }
 
-// Dialed implements clienthooks.Observer.
-func (o *Observer) Dialed(cluster string) clienthooks.Observer {
+// Dialed implements clientapi.Observer.
+func (o *Observer) Dialed(cluster string) clientapi.Observer {
 	const shift = 48
 	inner := *o
 	inner.record = history.RecorderIn{Cluster: cluster, Next: o.record}
@@ -37,18 +37,18 @@ func (o *Observer) Dialed(cluster string) clienthooks.Observer {
 	return &inner
 }
 
-// Now implements clienthooks.Observer.
+// Now implements clientapi.Observer.
 func (o *Observer) Now() time.Duration { return o.now() }
 
 // Request records a request that the client sends.
-func (o *Observer) Request(s clienthooks.Sending) {
+func (o *Observer) Request(s clientapi.Sending) {
 	o.record.Record(history.Request{
 		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Command: requestOf(s.Frame),
 	})
 }
 
 // Response records the response to a request.
-func (o *Observer) Response(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
+func (o *Observer) Response(s clientapi.Sending, f *lockstepv1.NodeFrame) {
 	result, view := responseOf(f)
 	o.record.Record(history.Response{
 		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Result: result, View: view,
@@ -56,7 +56,7 @@ func (o *Observer) Response(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
 }
 
 // Acknowledged records when the client sent the message that extended a session.
-func (o *Observer) Acknowledged(a clienthooks.Acknowledgement) {
+func (o *Observer) Acknowledged(a clientapi.Acknowledgement) {
 	o.record.Record(history.Sent{
 		Client: o.process, Session: a.Session, What: history.Beat(a.What),
 		Sending: a.Sent, TTL: a.TTL, Grace: a.Grace, Behind: a.Behind,
@@ -64,7 +64,7 @@ func (o *Observer) Acknowledged(a clienthooks.Acknowledgement) {
 }
 
 // SessionChanged records a change in the client's view of its session.
-func (o *Observer) SessionChanged(c clienthooks.SessionChange) {
+func (o *Observer) SessionChanged(c clientapi.SessionChange) {
 	e := history.Session{
 		Client: o.process, Session: c.Session, State: history.SessionState(c.State),
 		TTL: c.TTL, Grace: c.Grace,

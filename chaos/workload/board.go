@@ -3,38 +3,38 @@ package workload
 import (
 	"sync"
 
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 )
 
 // Board is where workers publish their sessions and lease secrets for other workers. It outlives
 // all client processes. Its methods are safe for concurrent use.
 type Board interface {
 	// Publish stores the session of a worker, such as "c1/w2", and replaces its previous one.
-	Publish(worker string, c clienthooks.Credential)
+	Publish(worker string, c clientapi.Credential)
 	// Find returns the session that a worker published last.
-	Find(worker string) (clienthooks.Credential, bool)
+	Find(worker string) (clientapi.Credential, bool)
 }
 
 // Memory is an in-memory Board. The zero value is ready to use.
 type Memory struct {
 	mu   sync.Mutex
-	last map[string]clienthooks.Credential
+	last map[string]clientapi.Credential
 }
 
 var _ Board = (*Memory)(nil)
 
 // Publish implements Board.
-func (m *Memory) Publish(worker string, c clienthooks.Credential) {
+func (m *Memory) Publish(worker string, c clientapi.Credential) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.last == nil {
-		m.last = make(map[string]clienthooks.Credential)
+		m.last = make(map[string]clientapi.Credential)
 	}
 	m.last[worker] = c
 }
 
 // Find implements Board.
-func (m *Memory) Find(worker string) (clienthooks.Credential, bool) {
+func (m *Memory) Find(worker string) (clientapi.Credential, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c, found := m.last[worker]

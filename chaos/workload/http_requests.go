@@ -17,7 +17,7 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/chaos/trafficlog"
 	"lockstep/client"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/linearizability/history"
 )
 
@@ -48,7 +48,7 @@ func askSession[In any](ctx context.Context, s *httpSession, method string, requ
 // attemptSession sends and records one attempt. On error, it also returns the rejection or problem
 // frame, if any.
 func attemptSession[In any](
-	ctx context.Context, s *httpSession, sending clienthooks.Sending, method string, request *In,
+	ctx context.Context, s *httpSession, sending clientapi.Sending, method string, request *In,
 ) (*lockstepv1.NodeFrame, error) {
 	s.observer().Request(sending)
 	// Every response type can be decoded as a NodeFrame.
@@ -74,13 +74,13 @@ func (s *httpSession) observer() *trafficlog.Observer {
 	return trafficlog.New(s.cfg.Client, 1, s.http.record, s.deps.Now)
 }
 
-func (s *httpSession) sendingOf(request proto.Message) clienthooks.Sending {
-	return clienthooks.Sending{Call: firstHTTPCall + s.deps.NextOp(), Frame: withBody(new(lockstepv1.ClientFrame), request)}
+func (s *httpSession) sendingOf(request proto.Message) clientapi.Sending {
+	return clientapi.Sending{Call: firstHTTPCall + s.deps.NextOp(), Frame: withBody(new(lockstepv1.ClientFrame), request)}
 }
 
 // recordError records the rejection or problem carried by err. Gateways bind the session first, so
 // session errors are recorded as responses to BindSession, which is not logged.
-func (s *httpSession) recordError(sending clienthooks.Sending, err error) {
+func (s *httpSession) recordError(sending clientapi.Sending, err error) {
 	answer := frameIn(err)
 	if answer == nil {
 		return

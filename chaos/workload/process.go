@@ -13,7 +13,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 	"lockstep/client"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/linearizability/history"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
@@ -271,7 +271,7 @@ func in(s *client.Session, c history.Call) history.Call {
 		return c
 	}
 	c.Session = uint64(s.ID())
-	c.Cluster = clienthooks.CredentialOf(s).Cluster
+	c.Cluster = clientapi.Of(s).Credential().Cluster
 	return c
 }
 

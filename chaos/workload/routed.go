@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"lockstep/client"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 )
 
 // sessionID identifies a session across clusters.
@@ -14,7 +14,9 @@ type sessionID struct {
 	id      client.SessionID
 }
 
-func idOf(s *client.Session) sessionID { return sessionID{clienthooks.CredentialOf(s).Cluster, s.ID()} }
+func idOf(s *client.Session) sessionID {
+	return sessionID{clientapi.Of(s).Credential().Cluster, s.ID()}
+}
 
 // sessionFor is like session, but in a federation it returns a session in the cluster that owns path and closes any session in another
 // cluster. It sometimes skips the lookup to exercise misrouted requests.
@@ -25,7 +27,7 @@ func (s *slot) sessionFor(ctx context.Context, worker, path string) *client.Sess
 			return nil
 		}
 		s.at = owner
-		if live := s.live(); live != nil && clienthooks.CredentialOf(live).Cluster != owner.Name() {
+		if live := s.live(); live != nil && clientapi.Of(live).Credential().Cluster != owner.Name() {
 			s.vacate(ctx, worker)
 		}
 		s.free()

@@ -9,7 +9,7 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/client"
 	"lockstep/client/validity"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/linearizability/history"
 )
 
@@ -114,7 +114,7 @@ func (s *slot) open(ctx context.Context, worker string, ttl time.Duration, grace
 		s.p.failed(op, history.OpOpenSession, err)
 		return nil
 	}
-	clienthooks.UseFullHolds(session) // the usual safety margin would hide bugs in hold limit expiry
+	clientapi.Of(session).UseFullHolds() // the usual safety margin would hide bugs in hold limit expiry
 	s.opened(op, session)
 	return session
 }
@@ -133,7 +133,7 @@ func graceOf(ttl time.Duration, g plan.Grace) time.Duration {
 
 // opened records a new session and starts monitoring it.
 func (s *slot) opened(op uint64, session *client.Session) {
-	c := clienthooks.CredentialOf(session)
+	c := clientapi.Of(session).Credential()
 	s.p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: c.Session})
 	if !s.secret {
 		s.p.deps.Board.Publish(s.worker, c)
@@ -185,7 +185,7 @@ func (p *process) part(ctx context.Context, worker string, session *client.Sessi
 	op := p.call(in(session, history.Call{Worker: worker, Operation: operation}))
 	var err error
 	if operation == history.OpAbandonSession {
-		clienthooks.Abandon(session)
+		clientapi.Of(session).Abandon()
 	} else {
 		p.mu.Lock()
 		p.ended[idOf(session)] = true
@@ -198,7 +198,7 @@ func (p *process) part(ctx context.Context, worker string, session *client.Sessi
 
 // listen records a session's state changes and the cancellation of its context.
 func (p *process) listen(session *client.Session) {
-	c, events := clienthooks.CredentialOf(session), session.Events()
+	c, events := clientapi.Of(session).Credential(), session.Events()
 	record := history.RecorderIn{Cluster: c.Cluster, Next: p.record}
 	context.AfterFunc(session.Context(), func() {
 		p.mono.Now() // blocks while the simulated process is paused

@@ -9,7 +9,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // Permissions is a set of permissions that apply to a path and its descendants.
@@ -125,7 +125,7 @@ type Access struct {
 // [client.Client.ListLocks].
 func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access, error) {
 	const op = "read permissions"
-	f, err := a.backend.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+	f, err := a.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{Consistency: p.Consistency}}}
 	})
 	m, err := expect(op, f.GetAcl(), err)

@@ -8,7 +8,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // Client performs administrative operations. It is safe for concurrent use, cheap to create, and does
@@ -21,18 +21,18 @@ type Client struct{ backend clientAPI }
 
 // New returns a Client that uses the connections and the default session of c. If c is a
 // [client.Cluster], all requests go to that cluster.
-func New(c client.Target) *Client { return &Client{backend.Of(c)} }
+func New(c client.Target) *Client { return &Client{clientapi.Of(c)} }
 
 // InSession returns a Client that uses s instead of the default session to revoke grants and to change
 // rules and permissions.
-func InSession(s *client.Session) *Client { return &Client{backend.Of(s.Cluster()).InSession(s)} }
+func InSession(s *client.Session) *Client { return &Client{clientapi.Of(s)} }
 
 // clientAPI is the part of the internal client API that this package uses. The op and path arguments
 // appear in error messages.
 type clientAPI interface {
 	// Read calls build with the consistency and page size from opts, and sends the resulting request.
 	Read(
-		ctx context.Context, op, path string, opts []client.ReadOption, build backend.BuildRead,
+		ctx context.Context, op, path string, opts []client.ReadOption, build clientapi.BuildRead,
 	) (*lockstepv1.NodeFrame, error)
 	// Send sends an idempotent request without a session. Set changes if the request modifies state, so
 	// that errors report whether it may have taken effect.

@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // Deadlock describes a deadlock that the cluster broke by rejecting the first request in Links.
@@ -34,7 +34,7 @@ type DeadlockLink struct {
 // ListDeadlocks lists the most recently broken deadlocks, oldest first. It returns the same errors as [client.Client.ListLocks].
 func (a *Client) ListDeadlocks(ctx context.Context, opts ...client.ReadOption) ([]Deadlock, client.ReadInfo, error) {
 	const op = "list deadlocks"
-	f, err := a.backend.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+	f, err := a.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m := &lockstepv1.ListDeadlocks{Consistency: p.Consistency}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListDeadlocks{ListDeadlocks: m}}
 	})

@@ -9,7 +9,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // HistoryQuery selects audit log records.
@@ -144,7 +144,7 @@ func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) 
 	a = New(owner)
 	for {
 		m.Limit = uint32(q.Limit - len(all.Records))
-		f, err := a.backend.Read(ctx, op, q.Prefix, nil, func(backend.ReadParams) *lockstepv1.ClientFrame { return frame })
+		f, err := a.backend.Read(ctx, op, q.Prefix, nil, func(clientapi.ReadParams) *lockstepv1.ClientFrame { return frame })
 		page, err := expect(op, f.GetHistory(), err)
 		if err != nil {
 			all.More = true

@@ -7,7 +7,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // This file contains the low-level routing operations that package federation orchestrates. Each
@@ -92,7 +92,7 @@ func (s RangeState) Records() uint64 { return s.Values + s.Limiters + s.Runs }
 // also returns the drain in progress.
 func (a *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*routes.Table, Drain, error) {
 	const op = "get routes"
-	f, err := a.backend.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+	f, err := a.backend.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{Consistency: p.Consistency}}}
 	})
 	m, err := expect(op, f.GetRoutes(), err)

@@ -6,7 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // Usage reports a principal's resource usage, including resources that have outlived its sessions.
@@ -96,7 +96,7 @@ func (a *Client) ListLeftovers(
 	var all []Leftover
 	var last *lockstepv1.Leftover
 	for {
-		f, err := a.backend.Read(ctx, op, prefix, opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+		f, err := a.backend.Read(ctx, op, prefix, opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 			m := &lockstepv1.ListLeftovers{Prefix: prefix, Principal: principal, Consistency: p.Consistency, Limit: p.PageSize, After: last}
 			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeftovers{ListLeftovers: m}}
 		})

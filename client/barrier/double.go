@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // maxRedirects limits how many times Enter follows the barrier to another cluster.
@@ -76,7 +76,7 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 
 // enter makes one attempt on a single cluster. The barrier cannot move while any participant holds its lock.
 func (d Double) enter(ctx context.Context, in *Inside, c *client.Cluster, s *client.Session) error {
-	acquire := backend.Of(c).Acquire
+	acquire := clientapi.Of(c).Acquire
 	if s != nil {
 		acquire = s.Acquire
 	}
@@ -93,7 +93,7 @@ func (d Double) enter(ctx context.Context, in *Inside, c *client.Cluster, s *cli
 			if err != nil {
 				return err
 			}
-			backend.Of(c).EndOnJeopardy(in.grant)
+			clientapi.Of(c).EndOnJeopardy(in.grant)
 			context.AfterFunc(in.grant.Context(), stop)
 		}
 		if in.present[in.grant.Token()] && len(in.present) >= d.n && in.grant.Held() {

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 const (
@@ -156,7 +156,7 @@ func (k *Cache) get(ctx context.Context, wanted key) ([]client.LockInfo, error) 
 			k.hits++
 			return locks, nil
 		}
-		if err := backend.Of(k.client).Reject(ctx, opRead, wanted.path); err != nil {
+		if err := clientapi.Of(k.client).Reject(ctx, opRead, wanted.path); err != nil {
 			return nil, err
 		}
 		l := k.loadLocked(wanted)

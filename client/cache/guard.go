@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // rejectedPause is how long a guard bypasses the cache after failing to acquire its lease. Retries are
@@ -144,7 +144,7 @@ func (g *Guarded[T]) heldTerm(ctx context.Context) (*term[T], error) {
 	select {
 	case <-t.decided:
 	default:
-		clock := backend.Of(g.client).Clock()
+		clock := clientapi.Of(g.client).Clock()
 		select {
 		case <-t.decided:
 		case <-clock.After(patience - clock.Since(t.began)):
@@ -170,7 +170,7 @@ func (g *Guarded[T]) currentTerm() (*term[T], error) {
 		return nil, context.Cause(g.life)
 	}
 	if g.term == nil {
-		t := &term[T]{began: backend.Of(g.client).Clock().Now(), decided: make(chan struct{})}
+		t := &term[T]{began: clientapi.Of(g.client).Clock().Now(), decided: make(chan struct{})}
 		g.term = t
 		g.running.Go(func() { g.run(t) })
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/client/internal/backend"
 	"lockstep/client/validity"
+	"lockstep/internal/clientapi"
 )
 
 // patience is how long a reader waits for a confirmation or lease before bypassing the cache. It is
@@ -47,7 +47,7 @@ func (p *proof) notify() {
 // and keeps unchanged entries.
 func (k *Cache) Sync(ctx context.Context) error {
 	const op = "sync cache"
-	api := backend.Of(k.client)
+	api := clientapi.Of(k.client)
 	if err := api.Reject(ctx, op, k.prefix); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (k *Cache) Sync(ctx context.Context) error {
 // awaitProofLocked reports whether the entries are fresh enough to serve. It renews the confirmation
 // before it expires, and waits briefly if it already has.
 func (k *Cache) awaitProofLocked(ctx context.Context) bool {
-	p, api := &k.proof, backend.Of(k.client)
+	p, api := &k.proof, clientapi.Of(k.client)
 	now := api.ReadClocks()
 	if k.life.Err() != nil || p.confirm == nil && p.failure != nil && now.Mono.Sub(p.failedAt) < patience {
 		return false
@@ -100,7 +100,7 @@ func (k *Cache) askLocked() {
 		k.watchLocked()
 	}
 	if p.asked <= p.number {
-		p.askedAt = backend.Of(k.client).Clock().Now()
+		p.askedAt = clientapi.Of(k.client).Clock().Now()
 	}
 	p.asked = p.confirm()
 }
@@ -108,7 +108,7 @@ func (k *Cache) askLocked() {
 // watchLocked starts the watch. A single goroutine handles events and confirmations in order, so a
 // confirmation never takes effect before the events that precede it.
 func (k *Cache) watchLocked() {
-	watch := backend.Of(k.client).Watch(k.client, k.prefix)
+	watch := clientapi.Of(k.client).Watch(k.client, k.prefix)
 	k.proof.confirm = watch.Confirm
 	k.running.Go(func() {
 		defer watch.Stop()
@@ -145,7 +145,7 @@ func (k *Cache) confirmedLocked(number uint64, sent validity.Reading, aclVersion
 
 func (k *Cache) watchEndedLocked(why error) {
 	k.dropAllLocked()
-	k.proof = proof{failure: why, failedAt: backend.Of(k.client).Clock().Now(), ended: k.proof.ended + 1, changed: k.proof.changed}
+	k.proof = proof{failure: why, failedAt: clientapi.Of(k.client).Clock().Now(), ended: k.proof.ended + 1, changed: k.proof.changed}
 	if errors.Is(why, client.ReasonMoving) {
 		k.proof.failure = nil // restart the watch immediately
 	}

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // awaitWriter returns true when a writer needs the lock or ctx is done, and false when the lease
@@ -30,14 +30,14 @@ func awaitWriter(ctx context.Context, c *client.Client, lease *client.Lease) boo
 			options = append(options, client.WatchExact())
 		}
 		watches.Go(func() {
-			for e, err := range backend.Of(c).ClusterOf(lease).Watch(ctx, path, options...) {
+			for e, err := range clientapi.Of(c).ClusterOf(lease).Watch(ctx, path, options...) {
 				if errors.Is(err, client.ReasonCompacted) || err == nil && disturbs(e, own) {
 					yield()
 				}
 			}
 		})
 	}
-	return !sleep(ctx, c, backend.Of(c).Clock().Until(lease.HeldUntil()))
+	return !sleep(ctx, c, clientapi.Of(c).Clock().Until(lease.HeldUntil()))
 }
 
 // disturbs reports whether an event shows that our shared grant is blocking a writer or no longer
@@ -58,14 +58,14 @@ func disturbs(e client.Event, own client.GrantInfo) bool {
 // release releases a lease. The handle becomes invalid before the request is sent, so readers stop
 // using the data before a writer can acquire the lock.
 func release(c *client.Client, lease *client.Lease) {
-	ctx, cancel := clockwork.WithTimeout(context.Background(), backend.Of(c).Clock(), patience)
+	ctx, cancel := clockwork.WithTimeout(context.Background(), clientapi.Of(c).Clock(), patience)
 	defer cancel()
 	_ = lease.Release(ctx) // on failure, the lease expires
 }
 
 // sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, c *client.Client, d time.Duration) bool {
-	timer := backend.Of(c).Clock().NewTimer(max(d, 0))
+	timer := clientapi.Of(c).Clock().NewTimer(max(d, 0))
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():

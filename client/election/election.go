@@ -6,7 +6,7 @@ import (
 	"iter"
 
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // Election selects one leader at a time from a set of candidates.
@@ -38,7 +38,7 @@ func (e *Election) Campaign(ctx context.Context, proclamation []byte) (*Term, er
 	if err != nil {
 		return nil, err
 	}
-	backend.Of(grant.Session().Cluster()).EndOnJeopardy(grant)
+	clientapi.Of(grant.Session().Cluster()).EndOnJeopardy(grant)
 	t := &Term{grant}
 	if err := t.Proclaim(ctx, proclamation); err != nil {
 		return nil, errors.Join(err, t.Resign(context.WithoutCancel(ctx)))

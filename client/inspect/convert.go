@@ -3,7 +3,7 @@ package inspect
 import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 	"lockstep/internal/logpos"
 )
 
@@ -28,7 +28,7 @@ func convertAll[M, T any](messages []M, convert func(M) T) (all []T) {
 
 // setCluster recursively tags a tree with the cluster it came from.
 func (l *BlockingLock) setCluster(from *client.Cluster) {
-	api := backend.Of(from)
+	api := clientapi.Of(from)
 	l.Cluster = api.Origin()
 	for i := range l.Holders {
 		api.SetGrantOrigin(&l.Holders[i])

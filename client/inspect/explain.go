@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // MaxExplained is the maximum number of waiters that Explain returns.
@@ -70,7 +70,7 @@ func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, 
 	if limit < 1 || limit > MaxExplained {
 		return nil, invalid(op, "invalid limit %d: must be between 1 and %d", limit, MaxExplained)
 	}
-	f, from, err := backend.Of(c.target).ReadAtOwner(ctx, op, m.GetPath(), opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+	f, from, err := clientapi.Of(c.target).ReadAtOwner(ctx, op, m.GetPath(), opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m.Consistency, m.Limit = p.Consistency, uint32(limit)
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
 	})
@@ -78,7 +78,7 @@ func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, 
 	if err != nil {
 		return nil, err
 	}
-	api := backend.Of(from)
+	api := clientapi.Of(from)
 	x := explanation(response)
 	x.Lock = api.LockInfo(response.GetLock())
 	x.Sessions = convertAll(response.GetSessions(), api.SessionInfo)

@@ -6,7 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // maxSessionsPerRequest is roughly the number of sessions that fit in one response.
@@ -16,7 +16,7 @@ const maxSessionsPerRequest = 500
 // have ended or that the client is not allowed to see. Long lists are split across several reads.
 func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts ...client.ReadOption) ([]client.SessionInfo, error) {
 	const op = "find sessions"
-	api := backend.Of(c.target)
+	api := clientapi.Of(c.target)
 	var rest []uint64
 	for _, id := range ids {
 		if id != 0 {
@@ -27,7 +27,7 @@ func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts 
 	var found []client.SessionInfo
 	for rest = slices.Compact(rest); len(rest) > 0; {
 		asked := rest[:min(len(rest), maxSessionsPerRequest)]
-		f, err := api.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+		f, err := api.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 			m := &lockstepv1.ListSessions{
 				Consistency: p.Consistency, Limit: p.PageSize, After: asked[0] - 1, Only: asked, WithoutLeases: p.WithoutLeases,
 			}

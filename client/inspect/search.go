@@ -7,7 +7,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // LockOrder is the sort order for a lock search. Ties are broken by path.
@@ -86,7 +86,7 @@ func searchCluster(ctx context.Context, c *client.Cluster, s LockSearch, opts []
 		Path: s.Path, Client: s.Client, Host: s.Host, Session: uint64(s.Session),
 		Order: lockstepv1.LockSearch_Order(s.Order), Skip: uint32(s.Skip),
 	}
-	f, err := backend.Of(c).ReadOnce(ctx, opSearch, s.Prefix, opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+	f, err := clientapi.Of(c).ReadOnce(ctx, opSearch, s.Prefix, opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m.Consistency = p.Consistency
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
 	})
@@ -137,8 +137,8 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...cl
 	m.Search = &lockstepv1.SessionSearch{
 		Client: s.Client, Host: s.Host, Ending: s.Ending, Order: lockstepv1.SessionSearch_Order(s.Order), Skip: uint32(s.Skip),
 	}
-	api := backend.Of(c.target)
-	f, err := api.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+	api := clientapi.Of(c.target)
+	f, err := api.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m.Consistency, m.WithoutLeases = p.Consistency, p.WithoutLeases
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
 	})
@@ -157,7 +157,7 @@ func (c *Client) checkSearch(op string, skip, limit int, texts ...string) (err e
 		return invalid(op, "limit and skip must not be negative or too large")
 	}
 	for _, text := range texts {
-		err = cmp.Or(err, backend.Of(c.target).CheckString(op, "the search text", text))
+		err = cmp.Or(err, clientapi.Of(c.target).CheckString(op, "the search text", text))
 	}
 	return err
 }

@@ -11,7 +11,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // These mirror the server's limits, which also apply to merged results.
@@ -63,7 +63,7 @@ func mergeMatches(s LockSearch, parts []part[matches], read client.ReadInfo) *Fo
 	found := &FoundLocks{Read: read}
 	unread := make([][]client.LockInfo, len(parts))
 	for i, p := range parts {
-		api := backend.Of(p.from)
+		api := clientapi.Of(p.from)
 		unread[i] = convertAll(p.response.GetLocks(), api.LockInfo)
 		found.Total += p.response.GetTotal()
 		found.Sessions = append(found.Sessions, convertAll(p.response.GetSessions(), api.SessionInfo)...)
@@ -74,7 +74,7 @@ func mergeMatches(s LockSearch, parts []part[matches], read client.ReadInfo) *Fo
 		return found
 	}
 	for range s.Skip + min(cmp.Or(s.Limit, defaultFound), maxFound) {
-		i := backend.FirstOf(unread, s.Order.compare)
+		i := clientapi.FirstOf(unread, s.Order.compare)
 		if i < 0 {
 			break
 		}
@@ -84,7 +84,7 @@ func mergeMatches(s LockSearch, parts []part[matches], read client.ReadInfo) *Fo
 		}
 	}
 	found.Locks = found.Locks[min(s.Skip, len(found.Locks)):]
-	found.Read.More = found.Read.More || backend.FirstOf(unread, s.Order.compare) >= 0
+	found.Read.More = found.Read.More || clientapi.FirstOf(unread, s.Order.compare) >= 0
 	return found
 }
 
@@ -135,13 +135,13 @@ func mergeWaitGraphs(parts []part[*lockstepv1.WaitGraph], read client.ReadInfo, 
 		}
 		graph.TotalRoots += p.response.GetTotalRoots()
 		graph.TotalWaiters += p.response.GetTotalWaiters()
-		graph.Sessions = append(graph.Sessions, convertAll(p.response.GetSessions(), backend.Of(p.from).SessionInfo)...)
+		graph.Sessions = append(graph.Sessions, convertAll(p.response.GetSessions(), clientapi.Of(p.from).SessionInfo)...)
 	}
 	weight := func(l BlockingLock) float64 {
 		return float64(l.Waiters) * graph.Read.Of(l.Cluster).Now.Sub(l.WaitingSince).Seconds()
 	}
 	for range min(cmp.Or(limit, defaultRoots), maxRoots) {
-		i := backend.FirstOf(unread, func(a, b BlockingLock) int {
+		i := clientapi.FirstOf(unread, func(a, b BlockingLock) int {
 			return cmp.Or(cmp.Compare(b.urgency(), a.urgency()), cmp.Compare(weight(b), weight(a)))
 		})
 		if i < 0 {

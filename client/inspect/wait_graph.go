@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // WaitGraph shows which requests are blocked by which holders. It has one tree for each deadlock and one for
@@ -71,12 +71,12 @@ func (c *Client) WaitGraph(ctx context.Context, prefix string, limit int, opts .
 	if err := c.checkSearch(op, 0 /* skip */, limit); err != nil {
 		return nil, err
 	}
-	build := func(p backend.ReadParams) *lockstepv1.ClientFrame {
+	build := func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m := &lockstepv1.GetWaitGraph{Prefix: prefix, Consistency: p.Consistency, Limit: uint32(limit)}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetWaitGraph{GetWaitGraph: m}}
 	}
 	fetch := func(ctx context.Context, from *client.Cluster, _ bool) (*lockstepv1.WaitGraph, error) {
-		f, err := backend.Of(from).ReadOnce(ctx, op, prefix, opts, build)
+		f, err := clientapi.Of(from).ReadOnce(ctx, op, prefix, opts, build)
 		return expect(op, f.GetWaitGraph(), err)
 	}
 	parts, read, err := gather(ctx, c.target, op, prefix, opts, fetch)

@@ -11,7 +11,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 const (
@@ -43,7 +43,7 @@ func Strict() Option { return func(m *Membership) { m.strict = true } }
 // WithWait limits the total time that Join waits for the name to become available and the group to be unfrozen.
 func WithWait(d time.Duration) Option {
 	return func(m *Membership) {
-		m.joinBy = backend.Of(m.client).Clock().Now().Add(d)
+		m.joinBy = clientapi.Of(m.client).Clock().Now().Add(d)
 		m.lockOptions = append(m.lockOptions, client.WithWait(d))
 	}
 }
@@ -166,7 +166,7 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 func (m *Membership) acquireForJoin(ctx context.Context) error {
 	var opts []client.LockOption
 	if m.grant.Load() != nil && !m.joinBy.IsZero() {
-		opts = append(opts, client.WithWait(max(backend.Of(m.client).Clock().Until(m.joinBy), 0)))
+		opts = append(opts, client.WithWait(max(clientapi.Of(m.client).Clock().Until(m.joinBy), 0)))
 	}
 	err := m.acquire(ctx, opts...)
 	if errors.Is(err, client.ErrTimeout) && !errors.Is(err, client.ReasonMoving) && ctx.Err() == nil {
@@ -223,8 +223,8 @@ func (m *Membership) acquire(ctx context.Context, opts ...client.LockOption) err
 		return err
 	}
 	if !m.strict {
-		backend.Of(m.client).SurviveJeopardy(grant)
-		backend.Of(m.client).OnWrite(grant, m.noteData)
+		clientapi.Of(m.client).SurviveJeopardy(grant)
+		clientapi.Of(m.client).OnWrite(grant, m.noteData)
 	}
 	m.grant.Store(grant)
 	return nil
@@ -232,7 +232,7 @@ func (m *Membership) acquire(ctx context.Context, opts ...client.LockOption) err
 
 // publish waits until the group is unfrozen, then publishes the member's data. A zero deadline means no limit.
 func (m *Membership) publish(ctx context.Context, deadline time.Time) error {
-	clock, grant := backend.Of(m.client).Clock(), m.grant.Load()
+	clock, grant := clientapi.Of(m.client).Clock(), m.grant.Load()
 	// Stop waiting if a range move revokes the member's lock, because the move blocks the gate until
 	// that lock is released.
 	ctx, cancel := context.WithCancel(ctx)
@@ -273,7 +273,7 @@ func (m *Membership) gate() string { return lockpath.Parent(m.path) + "/" + gate
 // have different owners. They cannot share an owner, because a member could then preempt a Freeze
 // under wound-wait or violate the lock order.
 func (m *Membership) passGate(ctx context.Context, change func() error, deadline time.Time) error {
-	clock := backend.Of(m.client).Clock()
+	clock := clientapi.Of(m.client).Clock()
 	for tries, began := 0, clock.Now(); ; tries++ {
 		wait := min(firstGateWait+clock.Since(began), time.Hour) // wait longer each time to avoid starvation
 		if !deadline.IsZero() {
@@ -309,7 +309,7 @@ func (m *Membership) gateInUse(ctx context.Context) bool {
 // underGate calls change while holding the gate, and fails immediately during a move. The gate and the
 // member's lock share a session, so a process that has lost the gate can no longer make the change.
 func (m *Membership) underGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
-	gate := m.grant.Load().Session().Lock(m.gate(), client.WithMode(client.ModeShared), backend.Of(m.client).FailIfMoving())
+	gate := m.grant.Load().Session().Lock(m.gate(), client.WithMode(client.ModeShared), clientapi.Of(m.client).FailIfMoving())
 	return gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
 }
 

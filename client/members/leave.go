@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // Withdraw removes the member from all views but keeps its name, so that the process can finish its
@@ -91,7 +91,7 @@ func (m *Membership) tryGateNested(name *client.Grant, change func() error) erro
 		return err
 	}
 	defer func() { _ = s.End(context.Background()) }() // otherwise it expires
-	gate := s.Lock(m.gate(), client.WithMode(client.ModeShared), client.WithWait(0), backend.Of(m.client).FailIfMoving())
+	gate := s.Lock(m.gate(), client.WithMode(client.ModeShared), client.WithWait(0), clientapi.Of(m.client).FailIfMoving())
 	return gate.Do(m.gated, func(context.Context, *client.Grant) error { return change() })
 }
 

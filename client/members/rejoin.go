@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 const (
@@ -45,7 +45,7 @@ func (m *Membership) maintain() {
 // awaitLoss blocks until the grant is permanently lost and returns the cause. It waits out jeopardy,
 // because sessions survive a cluster outage of any length and the member remains in the group.
 func (m *Membership) awaitLoss(grant *client.Grant) error {
-	api := backend.Of(m.client)
+	api := clientapi.Of(m.client)
 	for {
 		valid := grant.Context()
 		<-valid.Done() // also canceled by Leave and Client.Close
@@ -94,7 +94,7 @@ func (m *Membership) wasRevoked(grant *client.Grant, loss error) bool {
 
 func revokedByMove(grant *client.Grant) bool {
 	by := grant.Revoker()
-	return by != nil && strings.HasPrefix(by.Reason, backend.MoveRevokeReason)
+	return by != nil && strings.HasPrefix(by.Reason, clientapi.MoveRevokeReason)
 }
 
 // rejoin acquires the name again and publishes the data. It reports whether there is a new grant.
@@ -134,7 +134,7 @@ func (m *Membership) reclaim(ctx context.Context) error {
 
 // republish retries until the data is published, the grant is lost, or ctx is done.
 func (m *Membership) republish(ctx context.Context) {
-	for tries := 0; backend.Of(m.client).LossOf(m.grant.Load()) == nil; tries++ {
+	for tries := 0; clientapi.Of(m.client).LossOf(m.grant.Load()) == nil; tries++ {
 		err := m.publish(ctx, time.Time{} /* no deadline */)
 		if ctx.Err() != nil {
 			return

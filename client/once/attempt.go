@@ -9,7 +9,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 const opStart = "start a run of"
@@ -31,7 +31,7 @@ type Attempt struct {
 //   - client.ErrLost, client.ErrUnavailable: the lock was lost or ctx is done. If the start was recorded, the
 //     run stays unfinished.
 func Begin(ctx context.Context, c *client.Client, g *client.Grant, id string, opts ...Option) (*Attempt, error) {
-	api, o := backend.Of(c), optionsOf(opts)
+	api, o := clientapi.Of(c), optionsOf(opts)
 	if err := api.CheckString("", "the run ID", id); err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (a *Attempt) Finish(ctx context.Context, succeeded bool) error {
 // send retries a request during outages for as long as the grant is valid.
 func (a *Attempt) send(ctx context.Context, op string, frame *lockstepv1.ClientFrame) error {
 	for tries := 0; ; tries++ {
-		_, err := backend.Of(a.client).SendToOwner(ctx, op, a.grant.Path(), frame)
+		_, err := clientapi.Of(a.client).SendToOwner(ctx, op, a.grant.Path(), frame)
 		if !client.Retryable(err) || errors.Is(err, client.ReasonLimit) || !a.grant.Held() || !a.client.Backoff(ctx, tries) {
 			return err
 		}

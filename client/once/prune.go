@@ -9,7 +9,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // pruneBatch is the number of scheduled runs that the server deletes per request, and the number of
@@ -40,7 +40,7 @@ type Pruned struct {
 func Prune(ctx context.Context, c *client.Client, path string, o PruneOptions) (Pruned, error) {
 	var result Pruned
 	var scheduled, named []*lockstepv1.Run
-	for run, err := range backend.Of(c).ListRuns(ctx, path, nil /* opts */).All() {
+	for run, err := range clientapi.Of(c).ListRuns(ctx, path, nil /* opts */).All() {
 		if err != nil {
 			return Pruned{}, err
 		}

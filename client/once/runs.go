@@ -8,7 +8,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // State is the progress or outcome of a run.
@@ -114,7 +114,7 @@ func Get(ctx context.Context, c *client.Client, path, id string) (Status, error)
 // invalid schedule or time zone, or a start time that is far from the server's clock.
 func Resolve(ctx context.Context, c *client.Client, path string, s Schedule) (Status, error) {
 	if s.Start.IsZero() {
-		s.Start = backend.Of(c).Now()
+		s.Start = clientapi.Of(c).Now()
 	}
 	start := s.Start.UTC().Format(time.RFC3339Nano)
 	return get(ctx, c, &lockstepv1.GetRun{Path: path, Schedule: s.Cron, TimeZone: s.TimeZone, StartTime: start})
@@ -122,7 +122,7 @@ func Resolve(ctx context.Context, c *client.Client, path string, s Schedule) (St
 
 func get(ctx context.Context, c *client.Client, m *lockstepv1.GetRun) (Status, error) {
 	const op = "look up a run of"
-	api := backend.Of(c)
+	api := clientapi.Of(c)
 	if err := cmp.Or(
 		api.CheckString("", "the run ID", m.GetId()),
 		api.CheckString("", "the schedule", m.GetSchedule()),
@@ -130,7 +130,7 @@ func get(ctx context.Context, c *client.Client, m *lockstepv1.GetRun) (Status, e
 	); err != nil {
 		return Status{}, err
 	}
-	response, _, err := api.ReadAtOwner(ctx, op, m.GetPath(), nil /* opts */, func(backend.ReadParams) *lockstepv1.ClientFrame {
+	response, _, err := api.ReadAtOwner(ctx, op, m.GetPath(), nil /* opts */, func(clientapi.ReadParams) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRun{GetRun: m}}
 	})
 	if err != nil {
@@ -147,7 +147,7 @@ func get(ctx context.Context, c *client.Client, m *lockstepv1.GetRun) (Status, e
 // List returns the runs for all jobs at or below prefix, sorted by path. Within a job, named runs come first,
 // followed by scheduled runs from oldest to newest. It returns the same errors as [client.Client.ListLocks].
 func List(ctx context.Context, from client.Target, prefix string, opts ...client.ReadOption) ([]Run, client.ReadInfo, error) {
-	list := backend.Of(from).ListRuns(ctx, prefix, opts)
+	list := clientapi.Of(from).ListRuns(ctx, prefix, opts)
 	var runs []Run
 	for m, err := range list.All() {
 		if err != nil {
@@ -172,6 +172,6 @@ func Delete(ctx context.Context, c *client.Client, path, id string) (deleted boo
 
 func sendDelete(ctx context.Context, c *client.Client, m *lockstepv1.DeleteRun) error {
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_DeleteRun{DeleteRun: m}}
-	_, err := backend.Of(c).SendToOwner(ctx, "delete a run of", m.GetPath(), frame)
+	_, err := clientapi.Of(c).SendToOwner(ctx, "delete a run of", m.GetPath(), frame)
 	return err
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 const (
@@ -33,7 +33,7 @@ const (
 // It logs a warning if it skips a run more than 5 minutes after its scheduled time, because the schedule
 // or time zone may be wrong.
 func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule, job Job, opts ...Option) (ran bool, err error) {
-	api := backend.Of(c)
+	api := clientapi.Of(c)
 	began := api.Now()
 	if s.Start.IsZero() {
 		s.Start = began
@@ -90,7 +90,7 @@ func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule,
 // Shortly after the deadline, it cancels the attempt's context. An attempt can prevent both the
 // cancellation and further retries by calling endWait, which returns false if it is too late.
 func retryUntil(ctx context.Context, c *client.Client, deadline time.Time, attempt func(context.Context, func() bool) error) error {
-	api := backend.Of(c)
+	api := clientapi.Of(c)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stopTimer := func() bool { return true }

@@ -11,7 +11,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 const (
@@ -141,7 +141,7 @@ func TakeAll(ctx context.Context, wait time.Duration, charges ...Charge) (Result
 	if wait == Forever {
 		wait = -1
 	}
-	decision, err := backend.Of(charges[0].limiter.client).TakePermits(ctx, limits, wait)
+	decision, err := clientapi.Of(charges[0].limiter.client).TakePermits(ctx, limits, wait)
 	return resultOf(decision), err
 }
 
@@ -158,7 +158,7 @@ func (l *Limiter) Peek(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	api := backend.Of(l.client)
+	api := clientapi.Of(l.client)
 	m := &lockstepv1.TakePermits{Limits: limits, RequestId: api.NewNonce(), Peek: true}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: m}}
 	response, err := api.SendToOwner(ctx, "read rate limit", l.path, frame)
@@ -170,7 +170,7 @@ func (l *Limiter) Reset(ctx context.Context) error {
 	if err := l.checkPath(); err != nil {
 		return err
 	}
-	api := backend.Of(l.client)
+	api := clientapi.Of(l.client)
 	m := &lockstepv1.ResetLimiter{Path: l.path, BinaryKey: []byte(l.key), RequestId: api.NewNonce()}
 	m.PeriodMs = uint64(max(l.period+time.Millisecond-1, 0) / time.Millisecond) // rounded up, as the server does
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: m}}
@@ -204,7 +204,7 @@ func limitsOf(charges []Charge) ([]*lockstepv1.RateLimit, error) {
 }
 
 func (l *Limiter) checkPath() error {
-	return backend.Of(l.client).CheckString(op, "the path", l.path)
+	return clientapi.Of(l.client).CheckString(op, "the path", l.path)
 }
 
 func invalid(format string, args ...any) error {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // RW is a distributed read-write lock. It is safe for concurrent use, and each call acquires the lock
@@ -48,7 +48,7 @@ func (rw *RW) Update(ctx context.Context, read func(ctx context.Context, g *clie
 			return err
 		}
 		// Use ctx for the upgrade, because held is tied to the validity of the shared grant.
-		if err := g.Upgrade(ctx, backend.Of(g.Session().Cluster()).WaitOf(g)); err != nil {
+		if err := g.Upgrade(ctx, clientapi.Of(g.Session().Cluster()).WaitOf(g)); err != nil {
 			return err
 		}
 		return write(held, g)

@@ -30,8 +30,8 @@ type rule struct {
 // directory and everything below it.
 var rules = []rule{
 	{"internal", []string{}, "every layer uses these packages, so they import none"},
+	{"internal/clientapi", []string{"api/..."}, "package client and its callers share its types, so it imports neither"},
 	{"internal/clientconfig", []string{"internal/configfile", "internal/prose", "transport"}, "it resolves a cluster, and does not connect"},
-	{"internal/clienthooks", []string{"api/..."}, "clients and recorders share its types, so it imports neither"},
 	{"internal/diagnosis", []string{"api/...", "internal/prose"}, "nodes and commands share it, so it imports neither"},
 	{"internal/localcluster", []string{"internal/configfile", "transport/..."}, "it runs nodes as processes, and does not link them"},
 
@@ -126,13 +126,12 @@ var rules = []rule{
 	{"gateway/webui", []string{}, "the web UI uses only the public API"},
 
 	{"client", []string{
-		"api/...", "client/...", "internal/clientconfig", "internal/clienthooks", "internal/configfile", "internal/logpos", "internal/prose",
+		"api/...", "client/...", "internal/clientapi", "internal/clientconfig", "internal/configfile", "internal/logpos", "internal/prose",
 		"internal/testprobe", "internal/tracecontext", "transport/...",
 	}, "a client sees the service through its protocol only"},
 	{"client/clienttest", []string{
 		"api/routes", "client/...", "engine/...", "nodes/...", "transport/...",
 	}, "it connects clients to real nodes, for tests"},
-	{"client/internal/backend", []string{"api/..."}, "package client imports it"},
 
 	{"cmd", nil, ""},
 	{"cmd/internal", []string{}, "all binaries link these helpers"},
@@ -162,7 +161,7 @@ var rules = []rule{
 	{"chaos/plan", []string{"chaos/fault", "chaos/tinylimits", "chaos/planfield", "chaos/random"}, "a plan only says what happens"},
 	{"chaos/planfield", []string{"chaos/random"}, "it prints and parses values of any meaning"},
 	{"chaos/process", []string{
-		"api/...", "chaos/...", "client/...", "internal/clienthooks", "internal/localcluster", "internal/testprobe",
+		"api/...", "chaos/...", "client/...", "internal/clientapi", "internal/localcluster", "internal/testprobe",
 		"linearizability/...", "transport/...",
 	}, "it starts commands and imports none"},
 	{"chaos/random", []string{}, "a random stream depends on the seed alone"},
@@ -215,6 +214,10 @@ var forbidden = []struct{ dir, except, imported, why string }{
 	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/admincmd", "command groups share code through cli and multiread"},
 	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/configcmd", "command groups share code through cli and multiread"},
 	{".", "cmd/lockstepd", "go.opentelemetry.io/otel/sdk/trace", "only lockstepd exports spans: clients and nodes use the API alone"},
+	{
+		".", "client chaos/process/agent chaos/trafficlog chaos/workload cmd/lockstep/internal/lockcmd", "lockstep/internal/clientapi",
+		"use the public client API",
+	},
 	{".", "cmd/lockstep", "charm.land/bubbletea/v2", "only lockstep draws on a terminal"},
 	{".", "sim/simtest cmd/lockstep-sim", "lockstep/sim/wasm", "Wasmtime takes several seconds to link into each binary"},
 	{".", "", "golang.org/x/time/rate", "use internal/ratelimit: there is one token bucket"},

@@ -20,7 +20,7 @@ import (
 func TestNoClientStateInPackageVariables(t *testing.T) {
 	chdirToRoot(t)
 	roots := []string{
-		"client", "transport", "internal/clientconfig", "internal/configfile", "internal/logpos", "internal/clienthooks",
+		"client", "transport", "internal/clientconfig", "internal/configfile", "internal/logpos", "internal/clientapi",
 	}
 	for _, root := range roots {
 		require.NoError(t, filepath.WalkDir(root, func(file string, _ fs.DirEntry, err error) error {

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/linearizability/history"
 )
 
@@ -97,7 +97,7 @@ func counterpart(t *testing.T, response func(Request) *Response) *shared {
 }
 
 func TestRemoteBoard(t *testing.T) {
-	sessions := map[string]clienthooks.Credential{}
+	sessions := map[string]clientapi.Credential{}
 	s := counterpart(t, func(say Request) *Response {
 		if say.Publish != nil {
 			sessions[say.Publish.Worker] = say.Publish.Credential
@@ -106,7 +106,7 @@ func TestRemoteBoard(t *testing.T) {
 		c, found := sessions[say.Find]
 		return &Response{Found: found, Credential: c}
 	})
-	c := clienthooks.Credential{Session: 2, Secret: []byte("secret")}
+	c := clientapi.Credential{Session: 2, Secret: []byte("secret")}
 	s.Publish("c1/w1", c)
 	found, is := s.Find("c1/w1")
 	assert.True(t, is)

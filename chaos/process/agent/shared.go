@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"lockstep/chaos/workload"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/linearizability/history"
 )
 
@@ -52,12 +52,12 @@ func (s *shared) responded(a Response) {
 }
 
 // Publish implements workload.Board.
-func (s *shared) Publish(worker string, c clienthooks.Credential) {
+func (s *shared) Publish(worker string, c clientapi.Credential) {
 	_, _ = s.ask(context.Background(), Request{Publish: &Session{worker, c}}) // cannot fail without cancellation
 }
 
 // Find implements workload.Board.
-func (s *shared) Find(worker string) (clienthooks.Credential, bool) {
+func (s *shared) Find(worker string) (clientapi.Credential, bool) {
 	a, err := s.ask(context.Background(), Request{Find: worker})
 	return a.Credential, err == nil && a.Found
 }

@@ -9,14 +9,14 @@ import (
 
 	"lockstep/api/routes"
 	"lockstep/client/admin"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // Conflicts checks whether two clusters may be granting the same locks, and returns a description of
 // each problem found. It probes all current and former addresses, as well as the clusters in the
 // client configuration. s must be a recent Status, or empty if the home cluster is standalone.
 func (o *Operator) Conflicts(ctx context.Context, s *Status) []string {
-	if s.Federation == "" && len(backend.Of(o.home).Configured()) == 1 {
+	if s.Federation == "" && len(clientapi.Of(o.home).Configured()) == 1 {
 		return nil
 	}
 	v := o.quickSurvey(ctx)
@@ -127,7 +127,7 @@ func (v *survey) otherIncarnations(s *Status) (others []probeResult) {
 	seen := map[string]bool{}
 	for _, m := range s.Clusters {
 		if m.Err == nil {
-			seen[backend.Of(m.Client).ClusterID()] = true
+			seen[clientapi.Of(m.Client).ClusterID()] = true
 		}
 	}
 	for _, n := range v.nodes {

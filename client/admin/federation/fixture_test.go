@@ -14,7 +14,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
 	"lockstep/client/clienttest"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 	"lockstep/nodes/nodestest"
 )
 
@@ -37,7 +37,7 @@ func withCluster(t *testing.T, cfg nodestest.Config, test func(t *testing.T, b *
 
 func (b *fixture) at(cluster string) *client.Cluster {
 	routing, _ := b.Clusters[cluster].Connect(b.t)
-	c, disconnect, err := backend.Of(routing).Dial(b.Clusters[cluster].Name(), nil)
+	c, disconnect, err := clientapi.Of(routing).Dial(b.Clusters[cluster].Name(), nil)
 	require.NoError(b.t, err)
 	b.t.Cleanup(disconnect)
 	return c

@@ -13,7 +13,7 @@ import (
 	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 // statusTimeout is how long to wait for a cluster that the operation can proceed without. It is long
@@ -48,7 +48,7 @@ type cluster struct {
 // New returns an Operator that discovers the federation through c, which must already be connected.
 // The Operator opens separate connections using c's credentials and must be closed before c.
 func New(c *client.Client) *Operator {
-	return &Operator{home: c.Home(), clock: backend.Of(c).Clock(), clusters: map[string]*cluster{}}
+	return &Operator{home: c.Home(), clock: clientapi.Of(c).Clock(), clusters: map[string]*cluster{}}
 }
 
 // Close closes the Operator's connections.
@@ -81,7 +81,7 @@ func (o *Operator) dialAddresses(ctx context.Context, addresses ...string) (*clu
 }
 
 func (o *Operator) dial(name string, addresses []string) (*cluster, error) {
-	c, disconnect, err := backend.Of(o.home).Dial(name, addresses)
+	c, disconnect, err := clientapi.Of(o.home).Dial(name, addresses)
 	if err != nil {
 		return nil, &ClusterError{name, err}
 	}
@@ -117,7 +117,7 @@ func (o *Operator) connect(name string) (*cluster, error) {
 
 // checkUnchanged returns an error if the cluster ID has changed since the table was read.
 func (c *cluster) checkUnchanged() error {
-	if backend.Of(c.client).ClusterID() != c.id {
+	if clientapi.Of(c.client).ClusterID() != c.id {
 		return reject("cluster %s was restored during the operation: try again", c.name)
 	}
 	return nil
@@ -158,7 +158,7 @@ func (c *cluster) fetch(ctx context.Context, federation string) error {
 		return reject("cluster %s has the data of cluster %s: restore a backup under its own name", c.client.Name(), table.Cluster)
 	}
 	c.table, c.drain = table, drain
-	c.id = backend.Of(c.client).ClusterID()
+	c.id = clientapi.Of(c.client).ClusterID()
 	return nil
 }
 

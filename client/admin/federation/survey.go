@@ -10,7 +10,7 @@ import (
 
 	"lockstep/api/routes"
 	"lockstep/client"
-	"lockstep/client/internal/backend"
+	"lockstep/internal/clientapi"
 )
 
 const (
@@ -79,7 +79,7 @@ func (v *survey) extend(ctx context.Context, clusters ...routes.Cluster) {
 			add(c.Name, c.Addresses, v.timeout)
 		}
 	}
-	for _, c := range backend.Of(v.home).Configured() {
+	for _, c := range clientapi.Of(v.home).Configured() {
 		add(c.Name, c.Endpoints, v.timeout)
 	}
 	found := make([]probeResult, len(pending))
@@ -93,9 +93,9 @@ func (v *survey) extend(ctx context.Context, clusters ...routes.Cluster) {
 }
 
 func (v *survey) probe(ctx context.Context, at endpoint, timeout time.Duration) probeResult {
-	ctx, cancel := clockwork.WithTimeout(ctx, backend.Of(v.home).Clock(), timeout)
+	ctx, cancel := clockwork.WithTimeout(ctx, clientapi.Of(v.home).Clock(), timeout)
 	defer cancel()
-	welcome, table, err := backend.Of(v.home).Probe(ctx, at.name, at.address)
+	welcome, table, err := clientapi.Of(v.home).Probe(ctx, at.name, at.address)
 	n := probeResult{endpoint: at, clusterID: welcome.GetClusterId(), federation: welcome.GetFederation(), table: table}
 	// A node without a leader may not have applied its table yet.
 	n.standalone = err == nil && table == nil && n.federation == "" && welcome.GetLeader() != nil

@@ -17,7 +17,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/cmd/internal/acledit"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/serve"
 )
@@ -25,14 +25,14 @@ import (
 // downloads counts the locks and sessions that a client receives in list responses.
 type downloads struct{ atomic.Int64 }
 
-func (d *downloads) Response(_ clienthooks.Sending, f *lockstepv1.NodeFrame) {
+func (d *downloads) Response(_ clientapi.Sending, f *lockstepv1.NodeFrame) {
 	d.Add(int64(len(f.GetLockList().GetLocks()) + len(f.GetSessionList().GetSessions())))
 }
-func (d *downloads) Dialed(string) clienthooks.Observer     { return d }
-func (*downloads) Request(clienthooks.Sending)              {}
-func (*downloads) Now() time.Duration                       { return 0 }
-func (*downloads) Acknowledged(clienthooks.Acknowledgement) {}
-func (*downloads) SessionChanged(clienthooks.SessionChange) {}
+func (d *downloads) Dialed(string) clientapi.Observer     { return d }
+func (*downloads) Request(clientapi.Sending)              {}
+func (*downloads) Now() time.Duration                     { return 0 }
+func (*downloads) Acknowledged(clientapi.Acknowledgement) {}
+func (*downloads) SessionChanged(clientapi.SessionChange) {}
 
 // acquireRules parses rules of the form PRINCIPAL:PATH.
 func acquireRules(text string) (list admin.ACL) {

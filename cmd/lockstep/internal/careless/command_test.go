@@ -15,7 +15,7 @@ import (
 	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/lockstep/internal/admincmd"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/transport"
 )
 
@@ -57,12 +57,12 @@ func (p *process) Dial(ctx context.Context, address string) (transport.Conn, err
 	return p.Network.Dial(ctx, address)
 }
 
-func (p *process) Request(s clienthooks.Sending)                     { p.onRequest(string(s.Frame.BodyName())) }
-func (p *process) Dialed(string) clienthooks.Observer                { return p }
-func (*process) Now() time.Duration                                  { return 0 }
-func (*process) Response(clienthooks.Sending, *lockstepv1.NodeFrame) {}
-func (*process) Acknowledged(clienthooks.Acknowledgement)            {}
-func (*process) SessionChanged(clienthooks.SessionChange)            {}
+func (p *process) Request(s clientapi.Sending)                     { p.onRequest(string(s.Frame.BodyName())) }
+func (p *process) Dialed(string) clientapi.Observer                { return p }
+func (*process) Now() time.Duration                                { return 0 }
+func (*process) Response(clientapi.Sending, *lockstepv1.NodeFrame) {}
+func (*process) Acknowledged(clientapi.Acknowledgement)            {}
+func (*process) SessionChanged(clientapi.SessionChange)            {}
 
 // start runs a command in the background and pauses it when pauseAt returns true for one of its requests.
 func (w *world) start(c command, pauseAt func(request string) bool) *process {

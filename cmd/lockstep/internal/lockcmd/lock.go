@@ -22,7 +22,7 @@ import (
 	"lockstep/cmd/lockstep/internal/jobsocket"
 	"lockstep/cmd/lockstep/internal/lockedjob"
 	"lockstep/engine"
-	"lockstep/internal/clienthooks"
+	"lockstep/internal/clientapi"
 	"lockstep/internal/prose"
 )
 
@@ -316,10 +316,7 @@ func runLocked(
 		if err != nil {
 			return err
 		}
-		clienthooks.UseFullHolds(session) // lockedjob already stops the command before the hold expires
-		if f.latest {
-			clienthooks.FailIfMoving(session) // see errLatestMoved
-		}
+		clientapi.Of(session).UseFullHolds() // lockedjob already stops the command before the hold expires
 		j = &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
 		j.revoked, j.revoke = context.WithCancel(context.Background())
 		err = j.take(ctx, locks)

@@ -15,6 +15,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/jobsocket"
 	"lockstep/cmd/lockstep/internal/lockedjob"
+	"lockstep/internal/clientapi"
 )
 
 // job is a command that runs under locks. Call take, run and cleanUp in that order.
@@ -48,15 +49,18 @@ type job struct {
 
 // take acquires the locks and permit numbers. The command must not run if take fails.
 func (j *job) take(ctx context.Context, locks []client.LockRequest) error {
-	yield := client.WithYield(j.flags.yield+yieldSlack, j.yield)
-	j.all, j.acquireErr = acquire(ctx, j.conn, j.out, j.session.Cluster(), j.session, locks, j.flags, yield)
+	options := []client.LockOption{client.WithYield(j.flags.yield+yieldSlack, j.yield)}
+	if j.flags.latest {
+		options = append(options, clientapi.Of(j.session).FailIfMoving()) // see errLatestMoved
+	}
+	j.all, j.acquireErr = acquire(ctx, j.conn, j.out, j.session.Cluster(), j.session, locks, j.flags, options...)
 	if j.acquireErr != nil {
 		return j.acquireErr
 	}
 	for _, l := range locks {
 		j.held = append(j.held, j.all.At(l.Path))
 	}
-	j.numbers, j.acquireErr = permitNumbers(ctx, j.out, j.session.Cluster(), j.all, locks, j.flags, yield)
+	j.numbers, j.acquireErr = permitNumbers(ctx, j.out, j.session.Cluster(), j.all, locks, j.flags, options...)
 	if j.acquireErr != nil {
 		return j.acquireErr
 	}

@@ -1,6 +1,4 @@
-// Package clienthooks defines internal hooks that let tests record client traffic. It is not part of
-// the public client API.
-package clienthooks
+package clientapi
 
 import (
 	"time"

@@ -1,4 +1,9 @@
-package backend
+// Package clientapi exposes the Go client's internal API to its subpackages, the CLI and fault
+// injection, without making it public.
+//
+// Client, Cluster and Session embed a [Handle]. Its only method is unexported, so the API is reachable
+// only through [Of]. The API's type is a type parameter because this package cannot import client.
+package clientapi
 
 import lockstepv1 "lockstep/api/lockstep/v1"
 
@@ -17,8 +22,16 @@ func (h *Handle[API]) handle() *Handle[API] { return h } //nolint:unused // Of c
 // Provider is a type that embeds a [Handle].
 type Provider[API any] interface{ handle() *Handle[API] }
 
-// Of returns the internal API of a Client or a Cluster.
+// Of returns the internal API of a Client, a Cluster or a Session.
 func Of[API any](p Provider[API]) API { return p.handle().api }
+
+// Credential identifies a session and contains the secret that binds it to a connection.
+type Credential struct {
+	Session uint64 `json:"session"`
+	Secret  []byte `json:"secret"`
+	// Cluster is the cluster name. It is empty if the cluster is not part of a federation.
+	Cluster string `json:"cluster,omitempty"`
+}
 
 // ReadParams holds the read options that go into a request.
 type ReadParams struct {
