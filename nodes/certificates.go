@@ -10,8 +10,8 @@ import (
 	"lockstep/transport"
 )
 
-// Revoked returns the reason a peer's certificate was revoked, or "" if it was not.
-func (n *Node) Revoked(peer transport.Peer) string { return n.server.Revoked(peer) }
+// Revoked returns an error if a peer's certificate was revoked.
+func (n *Node) Revoked(peer transport.Peer) error { return n.server.Revoked(peer) }
 
 // CertificatesRevoked implements serve.Operators.
 func (n *Node) CertificatesRevoked() { go n.peers.DropRevoked() }

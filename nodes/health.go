@@ -100,8 +100,8 @@ func (n *Node) localProblems() (all health.Problems) {
 	}
 	own := n.certificates()
 	self := transport.Peer{Principal: "node/" + node, Node: node, Serial: own.GetSerial(), Issued: time.Unix(own.GetIssuedS(), 0)}
-	if why := n.Revoked(self); own != nil && why != "" {
-		all.Add(health.CertificateRevoked, node, why, "")
+	if err := n.Revoked(self); own != nil && err != nil {
+		all.Add(health.CertificateRevoked, node, err.Error(), "")
 	}
 	return slices.Concat(all, diagnosis.Certificates(node, own, n.deps.Clocks.Wall()), n.server.Problems())
 }

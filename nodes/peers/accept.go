@@ -46,13 +46,13 @@ func (m *Manager) serveStream(ctx context.Context, in *Inbound) {
 		if intro := in.Hello.GetIntroduction(); intro != nil && in.Hello.GetCluster() == m.cfg.Cluster && in.Peer.Node != "" {
 			m.identity.Overhear(in.Peer.Node, intro)
 		}
-		why := m.revoked(in.Peer)
-		if in.Peer.Node != "" && (why != "" || m.identity.NonMember(in.Peer.Node)) {
+		revoked := m.revoked(in.Peer)
+		if in.Peer.Node != "" && (revoked != nil || m.identity.NonMember(in.Peer.Node)) {
 			m.outsider(in.Peer, rejected)
 		}
 		m.respondAndClose(in, rejected, nil /* introduction */)
-		if why != "" {
-			conn.Close(why) // the client has read the reason
+		if revoked != nil {
+			conn.Close(revoked.Error()) // the client has read the reason
 		}
 		if in.Peer.Node != "" && !m.introduced(conn) {
 			conn.Close(rejected.GetDetail())

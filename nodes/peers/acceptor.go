@@ -134,7 +134,7 @@ func (a *acceptor) finish(stream transport.Stream) {
 // dropOutsider closes conn if its certificate belongs to a revoked or non-member node. The transports give node
 // connections large buffers, so these peers only get enough time and streams to receive the rejection.
 func (m *Manager) dropOutsider(conn transport.Conn) {
-	if peer := conn.Peer(); peer.Node != "" && !m.introduced(conn) && (m.revoked(peer) != "" || m.identity.NonMember(peer.Node)) {
+	if peer := conn.Peer(); peer.Node != "" && !m.introduced(conn) && (m.revoked(peer) != nil || m.identity.NonMember(peer.Node)) {
 		conn.Close("node " + peer.Node + " is not a member")
 	}
 }

@@ -42,8 +42,8 @@ func (m *Manager) Admit(c Client) (account *fairshare.Account, leave func(), rej
 	m.seen.add(peer)
 	closed := m.closed
 	m.mu.Unlock()
-	if why := m.revoked(peer); why != "" { // check after registering, to avoid racing with DropRevoked
-		rejected = problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)
+	if err := m.revoked(peer); err != nil { // check after registering, to avoid racing with DropRevoked
+		rejected = problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%v", err)
 	} else if closed {
 		rejected = problem(lockstepv1.Code_CODE_STOPPING, "%s is stopping: use another node", m.cfg.Node)
 	}

@@ -72,9 +72,9 @@ type Deps struct {
 	// Epoch, if not nil, returns the epoch of the node's data, or 0 while the node has none. It must not
 	// block.
 	Epoch func() uint64
-	// Revoked returns a non-empty reason if the peer's certificate has been revoked. It must be safe for
+	// Revoked returns an error if the peer's certificate has been revoked. It must be safe for
 	// concurrent use. If it is nil, certificates are accepted until they expire.
-	Revoked func(peer transport.Peer) string
+	Revoked func(peer transport.Peer) error
 	// Outsider is called when a node certificate is rejected because it is revoked or the node is not a
 	// member. Calls are limited to one per hour for each node and host. It must not block.
 	Outsider func(peer transport.Peer, why string)

@@ -47,7 +47,7 @@ func (m *Manager) Credentials() map[Credential]int {
 		if _, err := netip.ParseAddr(peer.Address); err == nil {
 			continue // an address without a port is a placeholder for a host's Redis connections
 		}
-		if !counted[peer] && m.revoked(peer) == "" {
+		if !counted[peer] && m.revoked(peer) == nil {
 			counted[peer] = true
 			all[credentialOf(peer)]++
 		}

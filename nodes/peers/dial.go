@@ -138,9 +138,9 @@ func (l *link) connect(ctx context.Context, address string) (transport.Conn, err
 		conn.Close("dialed the wrong node")
 		return nil, fmt.Errorf("%w: %s is %q, not node %s", ErrWrongNode, address, conn.Peer().Principal, l.node)
 	}
-	if why := l.m.revoked(conn.Peer()); why != "" {
-		conn.Close(why)
-		return nil, errors.New("peers: " + why)
+	if err := l.m.revoked(conn.Peer()); err != nil {
+		conn.Close(err.Error())
+		return nil, fmt.Errorf("peers: %w", err)
 	}
 	return conn, nil
 }
@@ -155,9 +155,9 @@ func (l *link) fail(err error, pause time.Duration) {
 		l.m.deps.Logger.Warn("failed to connect to peer; retrying", "peer", l.node, "address", l.address, "error", err)
 	}
 	if errors.As(err, &rejected) {
-		l.rejection = rejected.Problem.GetDetail()
+		l.rejection = errors.New(rejected.Problem.GetDetail())
 	} else if err != nil {
-		l.rejection = ""
+		l.rejection = nil
 	}
 	l.failure = err
 	l.signal()
@@ -172,13 +172,13 @@ func (m *Manager) IsConnected(node string) bool {
 }
 
 // Rejection returns the reason that the last connection to node was rejected by either side. It
-// returns "" if the node is connected or unreachable.
-func (m *Manager) Rejection(node string) string {
+// returns nil if the node is connected or unreachable.
+func (m *Manager) Rejection(node string) error {
 	m.mu.Lock()
 	l := m.links[node]
 	m.mu.Unlock()
 	if l == nil || l.current() != nil {
-		return ""
+		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -86,8 +86,8 @@ func (m *Manager) check(peer transport.Peer, hello *lockstepv1.Hello, purpose tr
 	default:
 		rejected = problem(lockstepv1.Code_CODE_INVALID, "unknown Hello kind %d", kind)
 	}
-	if why := m.revoked(peer); rejected == nil && why != "" {
-		return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)
+	if err := m.revoked(peer); rejected == nil && err != nil {
+		return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%v", err)
 	}
 	if rejected != nil || hello.GetIntroduction() != nil {
 		return rejected

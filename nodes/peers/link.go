@@ -30,7 +30,7 @@ type link struct {
 	failure error
 	// rejection is the reason that either side rejected the last dial, if any. Unlike failure, it is not
 	// cleared while redialing.
-	rejection string
+	rejection error
 	// changed is closed and replaced to wake waiters whenever the link's state changes.
 	changed chan struct{}
 	// gone is set once the link is closed. stop cancels its goroutine.
@@ -89,7 +89,7 @@ func (l *link) replace(conn transport.Conn, dialedByLower bool, now time.Time) (
 	l.conn = conn
 	l.byLower = dialedByLower
 	l.since = now
-	l.failure, l.rejection = nil, ""
+	l.failure, l.rejection = nil, nil
 	l.signal()
 	return old, true
 }

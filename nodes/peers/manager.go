@@ -214,10 +214,10 @@ func (m *Manager) SetMembers(members map[string]string) {
 // each revocation.
 func (m *Manager) DropRevoked() {
 	for _, conn := range m.accepted() {
-		if why := m.revoked(conn.Peer()); why != "" {
+		if err := m.revoked(conn.Peer()); err != nil {
 			m.deps.Logger.Warn("closing connection with revoked credentials",
-				"peer", conn.Peer().Principal, "address", conn.Peer().Address, "reason", why)
-			conn.Close(why)
+				"peer", conn.Peer().Principal, "address", conn.Peer().Address, "reason", err)
+			conn.Close(err.Error())
 		}
 	}
 }
@@ -230,9 +230,9 @@ func (m *Manager) accepted() []Client {
 }
 
 // revoked calls Deps.Revoked if it is set.
-func (m *Manager) revoked(peer transport.Peer) string {
+func (m *Manager) revoked(peer transport.Peer) error {
 	if m.deps.Revoked == nil {
-		return ""
+		return nil
 	}
 	return m.deps.Revoked(peer)
 }

@@ -2,7 +2,6 @@ package serve
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -64,14 +63,14 @@ func (s *Server) ACLVersion() uint64 {
 	return 0
 }
 
-// Revoked explains why a peer's certificate or password is no longer valid. It returns "" if it is still valid.
-func (s *Server) Revoked(peer transport.Peer) string {
+// Revoked returns an error if a peer's certificate or password is no longer valid.
+func (s *Server) Revoked(peer transport.Peer) error {
 	list := s.ACL()
 	if id, presented := passwordOf(peer); presented {
 		return s.unusable(list, id, peer)
 	}
 	if list == nil {
-		return ""
+		return nil
 	}
 	by, revoked := s.acl.Load().revoked.Revokes(credentialOf(peer))
 	next := "ask an operator for a new one"
@@ -80,11 +79,11 @@ func (s *Server) Revoked(peer transport.Peer) string {
 	}
 	switch {
 	case !revoked:
-		return ""
+		return nil
 	case by.Serial != "":
-		return fmt.Sprintf("the certificate for %q (serial %s) is revoked; %s", peer.Principal, peer.Serial, next)
+		return fmt.Errorf("the certificate for %q (serial %s) is revoked; %s", peer.Principal, peer.Serial, next)
 	default:
-		return fmt.Sprintf("certificates for %q issued before %s are revoked; %s (this one was issued %s)",
+		return fmt.Errorf("certificates for %q issued before %s are revoked; %s (this one was issued %s)",
 			peer.Principal, time.Unix(by.Before, 0).UTC().Format(time.RFC3339), next, peer.Issued.UTC().Format(time.RFC3339))
 	}
 }
@@ -94,7 +93,7 @@ type knownPermissions struct {
 	list    *authz.List
 	of      *authz.Of
 	quota   authz.Quota
-	revoked string
+	revoked error
 }
 
 // lookUp returns the current permissions and the quota of the client's principal.
@@ -124,18 +123,23 @@ func quotaOf(list *authz.List, principal string) authz.Quota {
 // permissions returns the current permissions of the client's principal.
 func (c *conn) permissions(s *Server) *authz.Of { return c.lookUp(s).of }
 
-// endIfRevoked disconnects the caller if its credentials are revoked, which a relaying node may not
-// have seen yet. Rejecting the request would be wrong, because an earlier attempt may have succeeded
-// and the client can retry with a new certificate.
-func (c *Caller) endIfRevoked() (ended bool) {
-	why := c.conn.lookUp(c.server).revoked
+// checkRevoked returns an error if the caller's credentials are revoked, which a relaying node may not
+// have seen yet.
+func (c *Caller) checkRevoked() error {
 	if _, presented := passwordOf(c.conn.client); presented { // a password can expire without an ACL change
-		why = c.server.Revoked(c.conn.client)
+		return c.server.Revoked(c.conn.client)
 	}
-	if why != "" {
-		c.out.end(errors.New(why))
+	return c.conn.lookUp(c.server).revoked
+}
+
+// endIfRevoked disconnects the caller if its credentials are revoked. Rejecting the request would be
+// wrong, because an earlier attempt may have succeeded and the client can retry with a new certificate.
+func (c *Caller) endIfRevoked() (ended bool) {
+	err := c.checkRevoked()
+	if err != nil {
+		c.out.end(err)
 	}
-	return why != ""
+	return err != nil
 }
 
 // checkAccess performs the authorization checks that do not depend on the path. It returns nil if they pass.

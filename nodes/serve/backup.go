@@ -65,29 +65,29 @@ func (c *Caller) download(abort func(), send func() error) error {
 // requireOperator checks that the client is an operator. If not, it audits the rejection and returns a
 // *ProblemError.
 func (s *Server) requireOperator(client *transport.Peer, because string) error {
-	rejected := s.Revoked(*client) // the revocation may be too recent for the client to have been disconnected
+	err := s.Revoked(*client) // the revocation may be too recent for the client to have been disconnected
 	if !s.operators.Operator(client.Principal) {
-		rejected = fmt.Sprintf("%q is not an operator of this cluster; operator access is required because %s", client.Principal, because)
+		err = fmt.Errorf("%q is not an operator of this cluster; operator access is required because %s", client.Principal, because)
 	}
 	if s.Routes().Removed() {
-		rejected = engine.RemovedDetail
+		err = errors.New(engine.RemovedDetail)
 	}
-	if rejected == "" {
+	if err == nil {
 		return nil
 	}
 	s.note(audit.Record{
-		Action: audit.Rejected, Principal: client.Principal, Host: client.Address, Reason: rejected,
+		Action: audit.Rejected, Principal: client.Principal, Host: client.Address, Reason: err.Error(),
 		Address: client.Address, Credential: client.Serial,
 	})
-	return notPermitted(rejected)
+	return notPermitted(err.Error())
 }
 
 // backup writes a backup. If client is not nil, its permissions are checked after catching up with the leader.
 func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, error) {
 	began := s.now()
-	why := s.prove()
+	proofErr := s.prove()
 	if since, _ := s.fresh.last(); since.mono.Before(began.mono) {
-		stale := s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" cannot confirm that its data is up to date: "+why)
+		stale := s.noLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf("%s cannot confirm that its data is up to date: %v", s.id.Node, proofErr))
 		return backup.Header{}, &ProblemError{stale}
 	}
 	if client != nil {

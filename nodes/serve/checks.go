@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf8"
@@ -8,68 +9,57 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// The check functions validate one request field. They return an error message, or "" if the field is valid.
-
-func errorText(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
-}
-
-func checkPath(path string) string { return errorText(lockpath.Validate(path)) }
-
 // checkPrefix accepts a path with an optional trailing slash. "/" and "" match everything.
-func checkPrefix(p string) string {
+func checkPrefix(p string) error {
 	p = strings.TrimSuffix(p, "/")
 	if p == "" {
-		return ""
+		return nil
 	}
-	return checkPath(p)
+	return lockpath.Validate(p)
 }
 
 // checkCursor validates a pagination cursor, which is the last path on the previous page or "" for the
 // first page.
-func checkCursor(after string) string {
+func checkCursor(after string) error {
 	if after == "" {
-		return ""
+		return nil
 	}
-	return checkPath(after)
+	return lockpath.Validate(after)
 }
 
 // checkRulesPath is like checkCursor, but also accepts "/" because rules can be set on the root.
-func checkRulesPath(after string) string {
+func checkRulesPath(after string) error {
 	if after == "/" {
-		return ""
+		return nil
 	}
 	return checkCursor(after)
 }
 
-func checkSession(id uint64) string {
+func checkSession(id uint64) error {
 	if id == 0 {
-		return "no session was specified"
+		return errors.New("no session was specified")
 	}
-	return ""
+	return nil
 }
 
-func checkSecret(secret []byte) string {
+func checkSecret(secret []byte) error {
 	if len(secret) < minSecret || len(secret) > maxSecret {
-		return fmt.Sprintf("invalid session secret length %d: must be %d to %d random bytes", len(secret), minSecret, maxSecret)
+		return fmt.Errorf("invalid session secret length %d: must be %d to %d random bytes", len(secret), minSecret, maxSecret)
 	}
-	return ""
+	return nil
 }
 
-func checkText(name, text string, limit int) string {
+func checkText(name, text string, limit int) error {
 	if len(text) > limit || !utf8.ValidString(text) {
-		return fmt.Sprintf("the %s must be valid UTF-8 of at most %d bytes", name, limit)
+		return fmt.Errorf("the %s must be valid UTF-8 of at most %d bytes", name, limit)
 	}
-	return ""
+	return nil
 }
 
 // checkRandom checks that text is long enough to be a unique ID.
-func checkRandom(name, text string) string {
+func checkRandom(name, text string) error {
 	if len(text) < minSecret || len(text) > maxLeaseSecret {
-		return fmt.Sprintf("invalid %s length %d: must be %d to %d random bytes", name, len(text), minSecret, maxLeaseSecret)
+		return fmt.Errorf("invalid %s length %d: must be %d to %d random bytes", name, len(text), minSecret, maxLeaseSecret)
 	}
-	return ""
+	return nil
 }

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -161,7 +162,7 @@ var elsewhere = map[protoreflect.FullName]string{
 func TestEveryTextAndPathIsChecked(t *testing.T) {
 	seen := map[protoreflect.FullName]bool{}
 	for _, f := range whole() {
-		require.Empty(t, wrong(f), "%v", f)
+		require.NoError(t, wrong(f), "%v", f)
 		eachText(f.ProtoReflect(), func(field protoreflect.FieldDescriptor, old string, set func(string)) {
 			seen[field.FullName()] = true
 			bad := []string{strings.Repeat("/x", 4096)}
@@ -174,7 +175,7 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 			}
 			for _, text := range bad {
 				set(text)
-				assert.NotEmpty(t, wrong(f), "%s is %.20q", field.FullName(), text)
+				assert.Error(t, wrong(f), "%s is %.20q", field.FullName(), text)
 			}
 			set(old)
 		})
@@ -184,18 +185,15 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 	}
 }
 
-// wrong returns the result of stateless validation, or "" if the request is valid.
-func wrong(f *lockstepv1.ClientFrame) string {
-	q, violation := parsed(f, "someone")
-	if violation != "" {
-		return violation
-	}
-	if q.command != nil {
+// wrong returns the result of stateless validation.
+func wrong(f *lockstepv1.ClientFrame) error {
+	q, err := parsed(f, "someone")
+	if err == nil && q.command != nil {
 		if rejected := engine.Check(q.command, engine.DefaultLimits()); rejected != nil {
-			return rejected.Detail
+			return errors.New(rejected.Detail)
 		}
 	}
-	return ""
+	return err
 }
 
 func isText(field protoreflect.FieldDescriptor) bool {
@@ -243,10 +241,10 @@ func TestSecretsAreBounded(t *testing.T) {
 			Secret: make([]byte, n), TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second),
 		}}}
 	}
-	assert.NotEmpty(t, wrong(frame(minSecret-1)))
-	assert.Empty(t, wrong(frame(minSecret)))
-	assert.Empty(t, wrong(frame(maxSecret)))
-	assert.NotEmpty(t, wrong(frame(maxSecret+1)))
+	assert.Error(t, wrong(frame(minSecret-1)))
+	assert.NoError(t, wrong(frame(minSecret)))
+	assert.NoError(t, wrong(frame(maxSecret)))
+	assert.Error(t, wrong(frame(maxSecret+1)))
 }
 
 // Permissions are checked against the request's path, so an empty path would bypass the check.
@@ -256,5 +254,5 @@ func TestEmptyPrefixIsTheRoot(t *testing.T) {
 
 func TestLeaseHolderSecretHint(t *testing.T) {
 	release := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{}}}
-	assert.Contains(t, checkLease(release), "send the one used to acquire the lease")
+	assert.ErrorContains(t, checkLease(release), "send the one used to acquire the lease")
 }

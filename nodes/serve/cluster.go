@@ -2,6 +2,8 @@ package serve
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -86,16 +88,22 @@ func (s *Server) askAll() *lockstepv1.Cluster {
 	for _, m := range members {
 		n := &lockstepv1.Cluster_Node{Member: m}
 		c.Nodes = append(c.Nodes, n)
-		asking.Go(func() { n.Status, n.Problem = s.statusOf(m.GetNode(), late) })
+		asking.Go(func() {
+			status, err := s.statusOf(m.GetNode(), late)
+			if err != nil {
+				n.Problem = err.Error()
+			}
+			n.Status = status
+		})
 	}
 	asking.Wait()
 	return c
 }
 
 // statusOf fetches one node's status, giving up when late is closed.
-func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Status, problem string) {
+func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Status, err error) {
 	if node == s.id.Node {
-		return s.ProbedStatus(), ""
+		return s.ProbedStatus(), nil
 	}
 	response := make(chan *lockstepv1.Status, 1)
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Status{Status: &lockstepv1.GetStatus{}}}
@@ -105,12 +113,12 @@ func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Sta
 	case <-late:
 	}
 	if st != nil {
-		return st, ""
+		return st, nil
 	}
-	if why := s.peers.Rejection(node); why != "" {
-		return nil, "running, but not connected to " + s.id.Node + ": " + why
+	if err := s.peers.Rejection(node); err != nil {
+		return nil, fmt.Errorf("running, but not connected to %s: %w", s.id.Node, err)
 	}
-	return nil, "no response to " + s.id.Node
+	return nil, errors.New("no response to " + s.id.Node)
 }
 
 // ProbedStatus implements peerrpc.Responder. It checks the quorum and the other voters for at most half of statusTimeout.

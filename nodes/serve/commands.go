@@ -13,7 +13,7 @@ import (
 
 // translate converts the request to an engine command. It also validates the fields that it hashes or
 // normalizes.
-func (q *request) translate() (c engine.Command, violation string) {
+func (q *request) translate() (c engine.Command, err error) {
 	c = protoconv.Command(q.frame)
 	switch c := c.(type) {
 	case *engine.OpenSession:
@@ -28,7 +28,7 @@ func (q *request) translate() (c engine.Command, violation string) {
 		c.Cluster = q.server.id.Cluster
 	case *engine.ActivateCluster:
 		c.Token = engine.TokenAt(q.server.clocks.Wall())
-		violation = checkTokenBound(c)
+		err = checkTokenBound(c)
 	case *engine.ChangeKeys:
 		c.SecretHash, c.Principal = q.keysHash(), q.Principal()
 		q.polls = q.frame.GetChangeKeys().GetPolls()
@@ -37,28 +37,28 @@ func (q *request) translate() (c engine.Command, violation string) {
 		id := q.frame.GetTakePermits().GetRequestId()
 		c.Principal = q.Principal()
 		c.RequestHash = protoconv.RequestHash(c.Principal, id, c.Limits...)
-		violation = checkRandom("request ID", id)
+		err = checkRandom("request ID", id)
 	case *engine.ResetLimiter:
 		id := q.frame.GetResetLimiter().GetRequestId()
 		c.Principal = q.Principal()
 		limit := engine.RateLimit{Path: c.Path, Key: c.Key, Period: time.Duration(c.PeriodMs) * time.Millisecond}
 		c.RequestHash = protoconv.RequestHash(c.Principal, id, limit)
-		violation = checkRandom("request ID", id)
+		err = checkRandom("request ID", id)
 	case *engine.StartRun:
 		c.Principal = q.Principal()
 		c.StartTime = q.server.clocks.Wall().UTC().Format(startTimeFormat)
-		run, wrong := q.resolveRun(q.frame.GetStartRun())
+		run, runErr := q.resolveRun(q.frame.GetStartRun())
 		c.ID = run.ID
-		violation = cmp.Or(wrong, checkRandom("nonce", q.frame.GetStartRun().GetNonce()))
+		err = cmp.Or(runErr, checkRandom("nonce", q.frame.GetStartRun().GetNonce()))
 	case *engine.FinishRun:
 		c.Principal = q.Principal()
-		c.ID, violation = normalizeStoredID(c.ID)
-		violation = cmp.Or(violation, checkRandom("nonce", q.frame.GetFinishRun().GetNonce()))
+		c.ID, err = normalizeStoredID(c.ID)
+		err = cmp.Or(err, checkRandom("nonce", q.frame.GetFinishRun().GetNonce()))
 	case *engine.DeleteRun:
 		c.Principal = q.Principal()
-		c.ID, violation = normalizeStoredID(c.ID)
+		c.ID, err = normalizeStoredID(c.ID)
 	}
-	return c, violation
+	return c, err
 }
 
 // runCommand proposes the command and replies with the engine's result. The engine deduplicates
@@ -90,7 +90,7 @@ var (
 )
 
 // IsRevoked implements propose.Access.
-func (q *request) IsRevoked() bool { return q.conn.lookUp(q.server).revoked != "" }
+func (q *request) IsRevoked() bool { return q.conn.lookUp(q.server).revoked != nil }
 
 // Decided implements propose.Completion.
 func (q *request) Decided(result engine.Result) {

@@ -51,6 +51,7 @@ var (
 	// errIgnoresRejections disconnects a relayed client that keeps exceeding its limits.
 	errIgnoresRejections = errors.New("client repeatedly exceeded its limits without backing off")
 	errRelayEnded        = errors.New("lost connection to the leader")
+	errProofTooSlow      = errors.New("checking with the leader took longer than the staleness limit")
 	// errLeadershipOver fails reads and closes callers when this node loses leadership.
 	errLeadershipOver = errors.New("this node is no longer the leader")
 )

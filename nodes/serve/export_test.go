@@ -11,7 +11,7 @@ import (
 func fixedWall() time.Time { return time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
 // parsed parses a frame and returns the request and any validation error.
-func parsed(f *lockstepv1.ClientFrame, principal string) (q *request, violation string) {
+func parsed(f *lockstepv1.ClientFrame, principal string) (q *request, err error) {
 	c := &Caller{server: &Server{id: Identity{Cluster: "test"}}, conn: &conn{key: connKey{principal: principal}}}
 	c.server.clocks.Wall = fixedWall
 	q = &request{Caller: c, ctx: context.Background(), id: max(f.GetId(), 1), row: rowOf(f), frame: f}

@@ -3,6 +3,7 @@ package serve
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -102,7 +103,7 @@ func (s *Server) ageWithin(ctx context.Context, bound time.Duration) (time.Durat
 		}
 		return age, nil
 	}
-	problem := cmp.Or(s.prove(), "checking with the leader took longer than the staleness limit")
+	err := cmp.Or(s.prove(), errProofTooSlow)
 	age, known = s.age()
 	switch {
 	case known && age <= bound:
@@ -110,9 +111,9 @@ func (s *Server) ageWithin(ctx context.Context, bound time.Duration) (time.Durat
 		return age, nil
 	case known:
 		testprobe.Reached(testprobe.ServeTooStale)
-		return 0, tooStale(fmt.Sprintf("data on %s may be up to %s old: %s", s.id.Node, age.Round(time.Millisecond), problem))
+		return 0, tooStale(fmt.Sprintf("data on %s may be up to %s old: %v", s.id.Node, age.Round(time.Millisecond), err))
 	default:
-		return 0, tooStale(fmt.Sprintf("%s cannot determine how stale its data is: %s", s.id.Node, problem))
+		return 0, tooStale(fmt.Sprintf("%s cannot determine how stale its data is: %v", s.id.Node, err))
 	}
 }
 
@@ -127,8 +128,8 @@ func (s *Server) Confirm(principal string, maxAge time.Duration) *lockstepv1.Pro
 	} else if age, known := s.age(); known && age <= maxAge {
 		return nil
 	}
-	if why := s.prove(); why != "" {
-		return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_QUORUM, Detail: s.id.Node + " may have missed events: " + why}
+	if err := s.prove(); err != nil {
+		return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_QUORUM, Detail: s.id.Node + " may have missed events: " + err.Error()}
 	}
 	return nil
 }
@@ -151,15 +152,15 @@ type proofs struct {
 }
 
 type proof struct {
-	done    chan struct{}
-	problem string
+	done chan struct{}
+	err  error
 }
 
-// prove waits for a ReadIndex round that starts after the call. It returns an error message, or "" on success.
-func (s *Server) prove() (problem string) {
+// prove waits for a ReadIndex round that starts after the call.
+func (s *Server) prove() error {
 	p := s.startProof()
 	<-p.done
-	return p.problem
+	return p.err
 }
 
 // startProof is like prove, but does not wait.
@@ -190,7 +191,7 @@ func (s *Server) runProofLocked(p *proof) {
 	s.proofs.next = nil
 	s.proofs.running++
 	go func() {
-		p.problem = s.proveOnce()
+		p.err = s.proveOnce()
 		close(p.done)
 		s.proofs.mu.Lock()
 		defer s.proofs.mu.Unlock()
@@ -203,13 +204,13 @@ func (s *Server) runProofLocked(p *proof) {
 }
 
 // proveOnce asks the leader for its read index and waits until this node's state has reached it.
-func (s *Server) proveOnce() (problem string) {
-	since, told := s.now(), make(chan string, 3)
-	timer := s.clocks.Mono.AfterFunc(proofTimeout, func() { told <- "the leader did not respond in time" })
+func (s *Server) proveOnce() error {
+	since, told := s.now(), make(chan error, 3)
+	timer := s.clocks.Mono.AfterFunc(proofTimeout, func() { told <- errors.New("the leader did not respond in time") })
 	defer timer.Stop()
 	s.readIndex(func(index uint64, problem *lockstepv1.Problem) {
 		if problem != nil {
-			told <- problem.GetDetail()
+			told <- &ProblemError{problem}
 			return
 		}
 		s.replica.WhenReached(index, func() {
@@ -217,14 +218,14 @@ func (s *Server) proveOnce() (problem string) {
 			if s.since(since) <= proofTimeout {
 				s.lag.noteCaughtUp()
 			}
-			told <- ""
+			told <- nil
 		})
 	})
 	select {
-	case problem = <-told:
-		return problem
+	case err := <-told:
+		return err
 	case <-s.stopped:
-		return "the node is shutting down"
+		return errors.New("the node is shutting down")
 	}
 }
 

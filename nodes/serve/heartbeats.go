@@ -27,11 +27,11 @@ const bytesPerHeartbeat = 20
 // heartbeatBytes is the send buffer size for a heartbeat stream.
 const heartbeatBytes = 1 << 20
 
-func checkHeartbeats(f *lockstepv1.ClientFrame) string {
+func checkHeartbeats(f *lockstepv1.ClientFrame) error {
 	if n := len(f.GetSendHeartbeats().GetHeartbeats()); n > maxHeartbeats {
-		return fmt.Sprintf("too many heartbeats in one request: %d (max %d)", n, maxHeartbeats)
+		return fmt.Errorf("too many heartbeats in one request: %d (max %d)", n, maxHeartbeats)
 	}
-	return ""
+	return nil
 }
 
 // isPing reports whether the request only checks that this node is alive.

@@ -3,6 +3,7 @@ package serve
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/audit"
@@ -40,7 +42,7 @@ func (q *request) noteIfForbidden(rejected *engine.Rejected) {
 		return
 	}
 	path := rejected.Path
-	if c, is := q.command.(*engine.AcquireLease); is && rejected.Cause == (engine.Cause{}) && checkPath(c.Path) == "" {
+	if c, is := q.command.(*engine.AcquireLease); is && rejected.Cause == (engine.Cause{}) && lockpath.Validate(c.Path) == nil {
 		path = c.Path // the principal has no permission anywhere
 	}
 	r := audit.Record{
@@ -118,10 +120,12 @@ func (s *Server) searchAll(
 			responses <- response
 		})
 	}
-	own := searchResult{node: s.id.Node}
 	began := s.clocks.Mono.Now()
-	own.found, own.problem = s.searchLocalLog(ctx, q)
-	own.work = s.clocks.Mono.Since(began)
+	found, err := s.searchLocalLog(ctx, q)
+	own := searchResult{node: s.id.Node, found: found, work: s.clocks.Mono.Since(began)}
+	if err != nil {
+		own.problem = err.Error()
+	}
 	responses <- own
 
 	early, last := s.clocks.Mono.NewTimer(wait), s.clocks.Mono.NewTimer(historyTimeout)
@@ -174,15 +178,15 @@ func merged(members []*lockstepv1.Member, got map[string]searchResult, own strin
 }
 
 // searchLocalLog searches this node's own audit log.
-func (s *Server) searchLocalLog(ctx context.Context, q audit.Query) (audit.Found, string) {
+func (s *Server) searchLocalLog(ctx context.Context, q audit.Query) (audit.Found, error) {
 	if s.audit == nil {
-		return audit.Found{}, "audit log is disabled (audit.size is 0B)"
+		return audit.Found{}, errors.New("audit log is disabled (audit.size is 0B)")
 	}
 	found, err := s.audit.Search(ctx, q)
 	if err != nil {
-		return audit.Found{}, fmt.Sprintf("failed to read the audit log: %v", err)
+		return audit.Found{}, fmt.Errorf("failed to read the audit log: %w", err)
 	}
-	return found, ""
+	return found, nil
 }
 
 // History implements peerrpc.Responder. It searches in the background to avoid blocking urgent
@@ -201,9 +205,9 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 			}
 		}()
 		began := s.clocks.Mono.Now()
-		found, problem := s.searchLocalLog(ctx, q)
-		if problem != "" {
-			done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_MEMBER, Detail: problem})
+		found, err := s.searchLocalLog(ctx, q)
+		if err != nil {
+			done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_MEMBER, Detail: err.Error()})
 			return
 		}
 		response := audit.Respond(&found)

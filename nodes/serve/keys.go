@@ -21,11 +21,11 @@ func (q *request) keysHash() [32]byte {
 	return hashSecret(append(own, q.frame.GetChangeKeys().GetSecret()...))
 }
 
-func checkKeys(f *lockstepv1.ClientFrame) string {
+func checkKeys(f *lockstepv1.ClientFrame) error {
 	if n := len(f.GetChangeKeys().GetSecret()); n < minSecret || n > maxLeaseSecret {
-		return fmt.Sprintf("invalid request secret length %d: must be %d to %d bytes", n, minSecret, maxLeaseSecret)
+		return fmt.Errorf("invalid request secret length %d: must be %d to %d bytes", n, minSecret, maxLeaseSecret)
 	}
-	return ""
+	return nil
 }
 
 // keyChange is an in-flight ChangeKeys request.

@@ -27,7 +27,7 @@ type Lag struct {
 
 // Lag asks the leader how far this node is behind. It returns within two seconds.
 func (s *Server) Lag() Lag {
-	s.prove()
+	_ = s.prove()
 	return s.knownLag()
 }
 
@@ -160,7 +160,7 @@ func (s *Server) pollLag() {
 			return
 		default:
 		}
-		s.prove()
+		_ = s.prove()
 		s.lag.mu.Lock()
 		isLagging = s.lag.isLagging
 		s.lag.isPolling = isLagging
@@ -181,7 +181,7 @@ func (s *Server) RefreshLag() {
 	_, isLagging := s.lag.lagging()
 	switch {
 	case since.mono.IsZero():
-		s.prove()
+		_ = s.prove()
 	case s.counted && !isLagging && s.since(since) > diagnosis.MaxLag:
 		s.await(s.startProof().done, lagWait)
 	}

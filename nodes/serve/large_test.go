@@ -71,8 +71,8 @@ func (p piped) end(why error) { p.Fail(why) }
 // requestOf builds a valid request from the given caller.
 func requestOf(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request {
 	t.Helper()
-	q, violation := parsed(f, "")
-	require.Empty(t, violation)
+	q, err := parsed(f, "")
+	require.NoError(t, err)
 	q.Caller = c
 	return q
 }

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -54,15 +55,15 @@ func (q *request) leaseHash() [32]byte {
 	return hashSecret(secret)
 }
 
-func checkLease(f *lockstepv1.ClientFrame) string {
+func checkLease(f *lockstepv1.ClientFrame) error {
 	n := len(leaseSecret(f))
 	if n == 0 && f.GetAcquireLease() == nil {
-		return "no secret was provided: send the one used to acquire the lease"
+		return errors.New("no secret was provided: send the one used to acquire the lease")
 	}
 	if n < minSecret || n > maxLeaseSecret {
-		return fmt.Sprintf("invalid lease secret length %d: must be %d to %d random bytes", n, minSecret, maxLeaseSecret)
+		return fmt.Errorf("invalid lease secret length %d: must be %d to %d random bytes", n, minSecret, maxLeaseSecret)
 	}
-	return ""
+	return nil
 }
 
 // awaits tracks AwaitLease requests, which long-poll until a lease leaves the queue. The responses are

@@ -123,10 +123,10 @@ func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 	}
 }
 
-func checkListSessions(f *lockstepv1.ClientFrame) string {
+func checkListSessions(f *lockstepv1.ClientFrame) error {
 	m := f.GetListSessions()
 	if only := m.GetOnly(); len(only) > DefaultPage || !slices.IsSorted(only) {
-		return fmt.Sprintf("%d sessions requested: specify at most %d, in ascending order", len(only), DefaultPage)
+		return fmt.Errorf("%d sessions requested: specify at most %d, in ascending order", len(only), DefaultPage)
 	}
 	return checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfter() != 0)
 }

@@ -37,7 +37,7 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		assert.Equal(t, id, server.Bugs())
 		assert.Len(t, reported, int(id), "other tests and the simulator learn of panics in this way")
 	}
-	buggy := &row{check: func(*lockstepv1.ClientFrame) string { panic("a bug") }, response: func(*request) { panic("a bug") }}
+	buggy := &row{check: func(*lockstepv1.ClientFrame) error { panic("a bug") }, response: func(*request) { panic("a bug") }}
 	assert.False(t, (&request{Caller: c, id: 1, row: buggy}).precheck())
 	rejected(1)
 	for id := uint64(2); id < 4; id++ {

@@ -70,8 +70,8 @@ func (s *Server) verifyPassword(presented credentials) (transport.Peer, error) {
 	peer := transport.Peer{
 		Principal: p.Principal, Address: presented.address, Transport: transport.TCP, Serial: byPassword + p.ID, Issued: time.Unix(p.Issued, 0),
 	}
-	if why := s.unusable(list, p.ID, peer); why != "" {
-		return transport.Peer{}, notPermitted(why)
+	if err := s.unusable(list, p.ID, peer); err != nil {
+		return transport.Peer{}, notPermitted(err.Error())
 	}
 	return peer, nil
 }
@@ -93,7 +93,7 @@ func (s *Server) refreshACL(ctx context.Context) error {
 	if since, _ := s.fresh.last(); since.mono.After(began) {
 		return nil
 	}
-	s.prove()
+	_ = s.prove()
 	if since, _ := s.fresh.last(); since.mono.Before(began) {
 		return &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(proofPause), Detail: unchecked}}
 	}
@@ -105,8 +105,8 @@ func passwordOf(peer transport.Peer) (id string, presented bool) {
 	return strings.CutPrefix(peer.Serial, byPassword)
 }
 
-// unusable explains why a peer cannot use its password, or returns "" if it can.
-func (s *Server) unusable(list *authz.List, id string, peer transport.Peer) string {
+// unusable returns an error if a peer cannot use its password.
+func (s *Server) unusable(list *authz.List, id string, peer transport.Peer) error {
 	var why string
 	switch p := list.Password(id); {
 	case p == nil || p.Principal != peer.Principal:
@@ -116,17 +116,17 @@ func (s *Server) unusable(list *authz.List, id string, peer transport.Peer) stri
 	case !p.UsableFrom(peer.Address):
 		why = "is not allowed from " + peer.Address
 	default:
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("password %s for %q %s; ask an operator for a new one", id, peer.Principal, why)
+	return fmt.Errorf("password %s for %q %s; ask an operator for a new one", id, peer.Principal, why)
 }
 
 // endWithPassword closes a caller as soon as its password becomes invalid. It blocks until the caller is closed.
 func (s *Server) endWithPassword(in *inbox, id string) {
 	for in.ctx.Err() == nil {
 		known := s.acl.Load()
-		if why := s.unusable(&known.List, id, in.peer); why != "" {
-			in.Close(why)
+		if err := s.unusable(&known.List, id, in.peer); err != nil {
+			in.end(err)
 			return
 		}
 		wait := expiryCheckInterval

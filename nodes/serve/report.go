@@ -21,7 +21,7 @@ func (c *Caller) Report(w io.Writer, abort func()) error {
 // sendReport writes a bug report if the client is an operator. If there is no quorum, it checks
 // permissions against the last known ACL, like a stale read.
 func (s *Server) sendReport(w io.Writer, client *transport.Peer) error {
-	s.prove()
+	_ = s.prove()
 	if since, _ := s.fresh.last(); since.mono.IsZero() { // its snapshot may predate the ACL and treat everyone as an operator
 		return &ProblemError{s.noLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf(
 			"%s has not caught up since it started, so it cannot check operator permissions; "+

@@ -3,8 +3,10 @@ package serve
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/testprobe"
@@ -86,52 +88,51 @@ func (c *Caller) countRequest(now time.Time) {
 // the leader.
 func (q *request) precheck() (ok bool) {
 	defer q.recoverPanic()
-	violation := q.parse()
+	err := q.parse()
 	if rejected := q.checkQuota(); rejected != nil { // invalid requests count, too
 		q.fail(rejected)
 		q.pause = pauseAfterRejection
 		return false
 	}
-	if violation != "" {
-		q.fail(invalid("%s", violation))
+	if err != nil {
+		q.fail(invalid("%v", err))
 	}
-	return violation == ""
+	return err == nil
 }
 
-// parse extracts and validates the fields needed to route and authorize the request. It returns an
-// error message, or "" if they are valid.
-func (q *request) parse() (violation string) {
+// parse extracts and validates the fields needed to route and authorize the request.
+func (q *request) parse() (err error) {
 	switch {
 	case q.id == 0:
-		return "invalid request id 0: reserved for server pushes"
+		return errors.New("invalid request id 0: reserved for server pushes")
 	case q.purpose == transport.PurposeHeartbeat && q.row.cost != heartbeatQuota:
-		return "a heartbeat stream accepts only heartbeats; send other requests on an ops stream"
+		return errors.New("a heartbeat stream accepts only heartbeats; send other requests on an ops stream")
 	}
 	if len(q.frame.GetTraceContext()) > engine.TraceContextBytes {
 		q.frame.TraceContext = nil // drop it rather than fail the request or keep it in memory
 	}
 	if q.row.consistency == inLog {
-		q.command, violation = q.translate()
+		q.command, err = q.translate()
 		if header := engine.RequestOf(q.command); header != nil {
 			q.session = header.Session
 		}
 	} else if q.row.who == ownSession {
 		id := bodyOf(q.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
-		q.session, violation = engine.SessionID(id), checkSession(id)
+		q.session, err = engine.SessionID(id), checkSession(id)
 	}
 	if q.row.path != "" {
-		violation = cmp.Or(violation, q.parsePath())
+		err = cmp.Or(err, q.parsePath())
 	}
 	if q.row.check != nil {
-		violation = cmp.Or(violation, q.row.check(q.frame))
+		err = cmp.Or(err, q.row.check(q.frame))
 	}
 	if q.row.consistency == asRequested {
-		violation = cmp.Or(violation, q.parseConsistency())
+		err = cmp.Or(err, q.parseConsistency())
 	}
-	return violation
+	return err
 }
 
-func (q *request) parsePath() (violation string) {
+func (q *request) parsePath() error {
 	body := bodyOf(q.frame)
 	q.path = body.Get(body.Descriptor().Fields().ByName(q.row.path)).String()
 	if q.row.path == "prefix" {
@@ -140,7 +141,7 @@ func (q *request) parsePath() (violation string) {
 	if q.row.who == readsBelow || q.row.who == readsHistory {
 		return checkPrefix(q.path)
 	}
-	return checkPath(q.path)
+	return lockpath.Validate(q.path)
 }
 
 // listing is implemented by read requests that let the client choose a consistency level.
@@ -148,15 +149,15 @@ type listing interface {
 	GetConsistency() *lockstepv1.Consistency
 }
 
-func (q *request) parseConsistency() (violation string) {
+func (q *request) parseConsistency() error {
 	c := bodyOf(q.frame).Interface().(listing).GetConsistency()
 	if c.GetStaleNs() < -1 {
-		return "invalid staleness: must be non-negative, or -1 for unlimited"
+		return errors.New("invalid staleness: must be non-negative, or -1 for unlimited")
 	}
 	if c != nil {
 		q.stale = c.StaleNs
 	}
-	return ""
+	return nil
 }
 
 // route reports whether to handle the request locally. If not, it relays the request to the leader.

@@ -61,7 +61,7 @@ func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
 	return q.server.operators.CheckRevokedMembers(q.ctx, added, c.AllowLockout)
 }
 
-func checkGetACL(f *lockstepv1.ClientFrame) string {
+func checkGetACL(f *lockstepv1.ClientFrame) error {
 	find := f.GetGetAcl().GetFind()
 	return cmp.Or(checkText("principal", find.GetPrincipal(), engine.MaxPrincipalBytes),
 		checkText("serial number or password ID", find.GetSerial()+find.GetPassword(), engine.MaxPrincipalBytes))

@@ -74,10 +74,10 @@ func getRoutes(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Routes{Routes: out}})
 }
 
-func checkGetRange(f *lockstepv1.ClientFrame) string {
+func checkGetRange(f *lockstepv1.ClientFrame) error {
 	m := f.GetGetRange()
 	return cmp.Or(
-		errorText(protoconv.FromRange(m.GetRange()).Validate()), checkCursor(m.GetAfter()),
+		protoconv.FromRange(m.GetRange()).Validate(), checkCursor(m.GetAfter()),
 		checkText("record ID", m.GetAfterId(), 1+engine.MaxRunIDBytes),
 	)
 }
@@ -123,11 +123,11 @@ const maxTokenLead = 60 * engine.TokensPerEpoch
 // checkTokenBound rejects a replacement cluster that cannot guarantee higher tokens than its
 // predecessor. The clock normally provides that guarantee, but not after a high form.first-token or
 // --above-token has spread through the federation.
-func checkTokenBound(c *engine.ActivateCluster) string {
+func checkTokenBound(c *engine.ActivateCluster) error {
 	if !c.OldClusterStopped || c.Table.Highest() <= max(uint64(c.Token), c.Table.Self().Epoch)+maxTokenLead {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("the federation's tokens are ahead of this cluster's clock, so new tokens could be too low: correct the clock, or "+
+	return fmt.Errorf("the federation's tokens are ahead of this cluster's clock, so new tokens could be too low: correct the clock, or "+
 		"restore this cluster with an --above-token that exceeds %d and every token that a resource has seen (if it is empty, back it up first)",
 		c.Table.Highest())
 }

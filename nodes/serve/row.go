@@ -1,6 +1,8 @@
 package serve
 
 import (
+	"errors"
+
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -14,9 +16,9 @@ type row struct {
 	path        protoreflect.Name
 	consistency consistency
 	cost        cost
-	// check performs stateless validation of the remaining fields, and returns an error message or "".
-	// It is nil if the request needs no validation beyond engine.Check.
-	check func(*lockstepv1.ClientFrame) string
+	// check performs stateless validation of the remaining fields. It is nil if the request needs no
+	// validation beyond engine.Check.
+	check func(*lockstepv1.ClientFrame) error
 	// response is called after all checks pass. It must reply exactly once, but may do so asynchronously.
 	response func(*request)
 }
@@ -116,8 +118,8 @@ const (
 var bodies = new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().ByName("body")
 
 // unknown is the row for unrecognized request types, which are always rejected.
-var unknown = &row{cost: ordinary, check: func(*lockstepv1.ClientFrame) string {
-	return "unknown request type; the client may be newer than the server"
+var unknown = &row{cost: ordinary, check: func(*lockstepv1.ClientFrame) error {
+	return errors.New("unknown request type; the client may be newer than the server")
 }}
 
 func rowOf(f *lockstepv1.ClientFrame) *row {

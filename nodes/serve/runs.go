@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -32,12 +33,12 @@ type runSelector interface {
 	GetStartTime() string
 }
 
-func checkRunSelector(m runSelector) string {
+func checkRunSelector(m runSelector) error {
 	switch {
 	case (m.GetId() == "") == (m.GetSchedule() == ""):
-		return "specify either a run ID or a schedule"
+		return errors.New("specify either a run ID or a schedule")
 	case m.GetId() != "" && m.GetTimeZone() != "":
-		return "a time zone applies only to a schedule: add an offset to the run ID instead"
+		return errors.New("a time zone applies only to a schedule: add an offset to the run ID instead")
 	}
 	return cmp.Or(
 		checkText("run ID", m.GetId(), engine.MaxRunIDBytes), checkText("schedule", m.GetSchedule(), maxScheduleBytes),
@@ -47,36 +48,34 @@ func checkRunSelector(m runSelector) string {
 
 // resolveRun returns the run that a request identifies. Only its ID enters the log, so the engine
 // depends on neither the wall clock nor the time zone database.
-func (q *request) resolveRun(m runSelector) (run schedule.Run, violation string) {
-	if violation := checkRunSelector(m); violation != "" {
-		return run, violation
+func (q *request) resolveRun(m runSelector) (run schedule.Run, err error) {
+	if err := checkRunSelector(m); err != nil {
+		return run, err
 	}
 	now := q.server.clocks.Wall()
 	if m.GetSchedule() == "" {
-		run, err := schedule.Normalize(m.GetId(), now)
-		return run, errorText(err)
+		return schedule.Normalize(m.GetId(), now)
 	}
 	start, err := time.Parse(time.RFC3339, m.GetStartTime())
 	if err != nil {
-		return run, fmt.Sprintf("invalid start time %q: a schedule requires the job's start time in RFC 3339 format", m.GetStartTime())
+		return run, fmt.Errorf("invalid start time %q: a schedule requires the job's start time in RFC 3339 format", m.GetStartTime())
 	}
-	run, err = schedule.Resolve(m.GetSchedule(), m.GetTimeZone(), start, now)
-	return run, errorText(err)
+	return schedule.Resolve(m.GetSchedule(), m.GetTimeZone(), start, now)
 }
 
 // normalizeStoredID normalizes the ID of an existing run. It skips the clock check, so that a bad
 // clock cannot prevent an outcome from being recorded.
-func normalizeStoredID(id string) (normalized, violation string) {
+func normalizeStoredID(id string) (string, error) {
 	run, err := schedule.Normalize(id, time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC))
-	return run.ID, errorText(err)
+	return run.ID, err
 }
 
-func checkGetRun(f *lockstepv1.ClientFrame) string { return checkRunSelector(f.GetGetRun()) }
+func checkGetRun(f *lockstepv1.ClientFrame) error { return checkRunSelector(f.GetGetRun()) }
 
 func getRun(q *request) {
-	run, violation := q.resolveRun(q.frame.GetGetRun())
-	if violation != "" {
-		q.fail(invalid("%s", violation))
+	run, err := q.resolveRun(q.frame.GetGetRun())
+	if err != nil {
+		q.fail(invalid("%v", err))
 		return
 	}
 	out := &lockstepv1.GetRunResponse{
@@ -101,7 +100,7 @@ func skipWarning(m runSelector, run schedule.Run) string {
 		run.ID, delay.Round(time.Second), m.GetSchedule(), m.GetTimeZone())
 }
 
-func checkListRuns(f *lockstepv1.ClientFrame) string {
+func checkListRuns(f *lockstepv1.ClientFrame) error {
 	m := f.GetListRuns()
 	return cmp.Or(checkCursor(m.GetAfterPath()), checkText("run ID", m.GetAfterId(), engine.MaxRunIDBytes))
 }

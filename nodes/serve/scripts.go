@@ -25,10 +25,10 @@ func ScriptName(text []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-func checkScript(f *lockstepv1.ClientFrame) string {
+func checkScript(f *lockstepv1.ClientFrame) error {
 	m := f.GetShareScript()
 	if len(m.GetText()) > MaxScript {
-		return fmt.Sprintf("script is too large: %d bytes (max %d)", len(m.GetText()), MaxScript)
+		return fmt.Errorf("script is too large: %d bytes (max %d)", len(m.GetText()), MaxScript)
 	}
 	return checkText("script name", m.GetSha1(), 2*sha1.Size)
 }

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -34,14 +35,14 @@ type searchFields interface {
 }
 
 // checkSearch validates a search, which may be nil. continues is true if the request has a cursor.
-func checkSearch(m searchFields, order protoreflect.Enum, continues bool) string {
+func checkSearch(m searchFields, order protoreflect.Enum, continues bool) error {
 	switch {
 	case order.Descriptor().Values().ByNumber(order.Number()) == nil:
-		return "unknown sort order; the client may be newer than the server"
+		return errors.New("unknown sort order; the client may be newer than the server")
 	case order.Number() != 0 && continues:
-		return "`after` works only in the default order: use `skip`"
+		return errors.New("`after` works only in the default order: use `skip`")
 	case m.GetSkip() > maxSkip:
-		return fmt.Sprintf("a search can skip at most %d matches: narrow it, or use the default order with `after`", maxSkip)
+		return fmt.Errorf("a search can skip at most %d matches: narrow it, or use the default order with `after`", maxSkip)
 	}
 	return cmp.Or(
 		checkText("client to search for", m.GetClient(), lockpath.MaxBytes), checkText("host to search for", m.GetHost(), lockpath.MaxBytes),

@@ -40,7 +40,7 @@ type Peers interface {
 	) (*peers.Outbound, error)
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
 	Admit(c peers.Client) (account *fairshare.Account, leave func(), rejected *lockstepv1.Problem)
-	Rejection(node string) string
+	Rejection(node string) error
 	IsConnected(node string) bool
 	DropRevoked()
 	Credentials() map[peers.Credential]int

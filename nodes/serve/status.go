@@ -13,7 +13,7 @@ import (
 // probeQuorum checks whether a quorum is currently reachable.
 func (s *Server) probeQuorum() {
 	measured := s.measure()
-	s.prove()
+	_ = s.prove()
 	if leader, _ := s.raft.Leader(); leader == "" {
 		s.await(measured, measureTimeout) // high latency may explain why there is no leader
 	}

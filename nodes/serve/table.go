@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -91,16 +92,16 @@ var table = map[protoreflect.Name]*row{
 	"activate_cluster": {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
 }
 
-func checkOpening(f *lockstepv1.ClientFrame) string {
+func checkOpening(f *lockstepv1.ClientFrame) error {
 	return checkSecret(f.GetOpenSession().GetSecret())
 }
 
-func checkBinding(f *lockstepv1.ClientFrame) string {
+func checkBinding(f *lockstepv1.ClientFrame) error {
 	m := f.GetBindSession()
 	return cmp.Or(checkSession(m.GetSession()), checkSecret(m.GetSecret()))
 }
 
-func checkListLocks(f *lockstepv1.ClientFrame) string {
+func checkListLocks(f *lockstepv1.ClientFrame) error {
 	m := f.GetListLocks()
 	return cmp.Or(
 		checkCursor(m.GetAfter()), checkText("path to search for", m.GetSearch().GetPath(), lockpath.MaxBytes),
@@ -108,11 +109,11 @@ func checkListLocks(f *lockstepv1.ClientFrame) string {
 	)
 }
 
-func checkListWaiters(f *lockstepv1.ClientFrame) string {
+func checkListWaiters(f *lockstepv1.ClientFrame) error {
 	return checkCursor(f.GetListWaiters().GetAfterPath())
 }
 
-func checkLeftovers(f *lockstepv1.ClientFrame) string {
+func checkLeftovers(f *lockstepv1.ClientFrame) error {
 	m := f.GetListLeftovers()
 	return cmp.Or(
 		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes), checkRulesPath(m.GetAfter().GetPath()),
@@ -120,28 +121,28 @@ func checkLeftovers(f *lockstepv1.ClientFrame) string {
 	)
 }
 
-func checkResetLimiter(f *lockstepv1.ClientFrame) string {
+func checkResetLimiter(f *lockstepv1.ClientFrame) error {
 	m := f.GetResetLimiter()
 	if m.GetKeyHash() != "" && len(m.GetKey())+len(m.GetBinaryKey()) > 0 {
-		return "specify either a key or a key hash, not both"
+		return errors.New("specify either a key or a key hash, not both")
 	}
 	return checkKeyHash(m.GetKeyHash())
 }
 
-func checkKeyHash(hash string) string {
+func checkKeyHash(hash string) error {
 	if hash != "" && (len(hash) != engine.HashTextBytes || strings.Trim(hash, "0123456789abcdef") != "") {
-		return "invalid key hash: use a value returned by ListLeftovers"
+		return errors.New("invalid key hash: use a value returned by ListLeftovers")
 	}
-	return ""
+	return nil
 }
 
 // checkHistory validates a history request. Package audit checks the action names.
-func checkHistory(f *lockstepv1.ClientFrame) string {
+func checkHistory(f *lockstepv1.ClientFrame) error {
 	m := f.GetListHistory()
 	_, err := audit.FromRequest(m)
 	return cmp.Or(
 		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes),
-		checkText("cursor node name", m.GetBefore().GetNode(), engine.MaxNodeBytes), errorText(err),
+		checkText("cursor node name", m.GetBefore().GetNode(), engine.MaxNodeBytes), err,
 	)
 }
 
@@ -152,7 +153,7 @@ const maxAddressBytes = 300
 const maxDiskIDBytes = 64
 
 // checkChange checks the field lengths in a membership change. Package nodes validates the change itself.
-func checkChange(f *lockstepv1.ClientFrame) string {
+func checkChange(f *lockstepv1.ClientFrame) error {
 	m := f.GetChangeMember()
 	return cmp.Or(
 		checkText("node name", m.GetNode(), engine.MaxNodeBytes), checkText("old node name", m.GetOld(), engine.MaxNodeBytes),

@@ -103,7 +103,7 @@ func (w *world) checkCredentials(s *site) {
 	for c := range w.revokedAt(s.incarnation) {
 		var accepted bool
 		if c.passwordID == "" {
-			accepted = s.Node(leader).Revoked(transport.Peer{Principal: c.principal, Serial: c.serial, Issued: issued}) == ""
+			accepted = s.Node(leader).Revoked(transport.Peer{Principal: c.principal, Serial: c.serial, Issued: issued}) == nil
 		} else {
 			ctx, cancel := context.WithTimeout(w.t.Context(), time.Millisecond) // only a rejection takes time
 			_, err := s.Node(leader).Authenticate(ctx, c.principal, c.password(), thiefAddress)

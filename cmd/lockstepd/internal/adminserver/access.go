@@ -41,8 +41,8 @@ type Access struct {
 	Identify func(shown []*x509.Certificate) (principal, node string, err error)
 	// Hosts lists accepted host names or patterns other than localhost, for use behind a local proxy.
 	Hosts []string
-	// Revoked, if set, returns the rejection reason for a revoked client certificate, or "" for a valid one.
-	Revoked func(transport.Peer) string
+	// Revoked, if set, returns an error for a revoked client certificate.
+	Revoked func(transport.Peer) error
 }
 
 // CheckToken returns an error if the file has no usable token.
@@ -150,8 +150,8 @@ func (a Access) checkRevoked(peer transport.Peer) error {
 	if a.Revoked == nil {
 		return nil
 	}
-	if why := a.Revoked(peer); why != "" {
-		return errors.New("permission denied: " + why)
+	if err := a.Revoked(peer); err != nil {
+		return fmt.Errorf("permission denied: %w", err)
 	}
 	return nil
 }

@@ -115,11 +115,11 @@ func TestAccess(t *testing.T) {
 	file := write(t, token+"\n", 0o600)
 	both := Access{Token: file, Principals: []string{"prometheus"}}
 	revoked := both
-	revoked.Revoked = func(peer transport.Peer) string {
+	revoked.Revoked = func(peer transport.Peer) error {
 		if peer.Principal == "prometheus" && peer.Serial != "" && !peer.Issued.IsZero() {
-			return "it is revoked"
+			return errors.New("it is revoked")
 		}
-		return ""
+		return nil
 	}
 	for name, c := range map[string]struct {
 		access                  Access
