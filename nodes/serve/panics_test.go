@@ -38,7 +38,8 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		assert.Len(t, reported, int(id), "other tests and the simulator learn of panics in this way")
 	}
 	buggy := &row{check: func(*lockstepv1.ClientFrame) error { panic("a bug") }, response: func(*request) { panic("a bug") }}
-	assert.False(t, (&request{Caller: c, id: 1, row: buggy}).precheck())
+	q := &request{Caller: c, id: 1, row: buggy}
+	q.respondWithError(q.precheck())
 	rejected(1)
 	for id := uint64(2); id < 4; id++ {
 		(&request{Caller: c, ctx: t.Context(), id: id, row: buggy}).respondLarge(0)

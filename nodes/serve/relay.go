@@ -77,11 +77,11 @@ func (r *relay) close() {
 }
 
 // forward relays a frame to the leader, which holds the session bindings. On first use, it opens the
-// relay and starts copyResponses.
-func (c *Caller) forward(ctx context.Context, payload []byte) *lockstepv1.Problem {
+// relay and starts copyResponses. Any error is a *ProblemError.
+func (c *Caller) forward(ctx context.Context, payload []byte) error {
 	s := c.server
 	if c.conn.relay {
-		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" is not the leader")
+		return &ProblemError{s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" is not the leader")}
 	}
 	if s.leaderMoved(c.relay) {
 		c.relay.close() // also ends the client's stream; the client reconnects
@@ -90,7 +90,7 @@ func (c *Caller) forward(ctx context.Context, payload []byte) *lockstepv1.Proble
 	if c.relay == nil {
 		opened, problem := s.openRelay(ctx, c.conn, c.purpose)
 		if problem != nil {
-			return problem
+			return &ProblemError{problem}
 		}
 		c.relay = opened
 		s.track(opened)

@@ -44,7 +44,7 @@ func TestRelayClosesOnlyOnLeaderChange(t *testing.T) {
 	for leader, ends := range map[string]bool{"": false, "n2": false, "n3": true} {
 		for name, notice := range map[string]func(*Caller){
 			"a change of leadership": func(c *Caller) { c.server.LeadershipChanged() },
-			"a request":              func(c *Caller) { c.forward(t.Context(), []byte("x")) },
+			"a request":              func(c *Caller) { _ = c.forward(t.Context(), []byte("x")) },
 		} {
 			stream := new(resettable)
 			r := &relay{node: "n2", out: &peers.Outbound{Stream: stream}, writer: transport.NewFrameWriter(io.Discard, relayBytes)}

@@ -70,10 +70,61 @@ func (c *Caller) submit(ctx context.Context, f *lockstepv1.ClientFrame, payload 
 		c.countRequest(now)
 		c.metered.begin(f, now)
 	}
-	if q.precheck() && q.route(payload) && !q.endIfRevoked() && q.authorize(now) {
-		q.start()
+	if err := q.dispatch(payload, now); err != nil {
+		q.respondWithError(err)
 	}
-	c.backOff(ctx)
+	c.backOff(ctx) // waits if the client has exceeded a limit
+}
+
+// dispatch checks the request, then either forwards it to the leader or starts it on this node. If it
+// returns an error, the request was not executed and no response has been sent.
+func (q *request) dispatch(payload []byte, arrived time.Time) error {
+	if err := q.precheck(); err != nil {
+		return err
+	}
+	if q.needsLeader() {
+		q.leadership = q.awaitLeadership()
+		servedAsLeader := q.stopLeadershipWatch != nil
+		switch {
+		case q.leadership == nil && servedAsLeader:
+			// This caller has received events from this node, which must not be mixed with another leader's.
+			return &ProblemError{q.server.problem(leadership.ErrOver)}
+		case q.leadership == nil:
+			return q.forward(q.ctx, payload) // the leader responds, unless forwarding fails
+		case q.relay != nil:
+			q.relay.close() // also closes this caller, whose sessions were bound on the previous leader
+			return nil
+		}
+		q.endWithLeadership(q.leadership) // disconnects the caller when this node stops leading
+		q.startSpan()
+	}
+	if err := q.checkRevoked(); err != nil {
+		return err
+	}
+	if err := q.authorize(arrived); err != nil {
+		return err
+	}
+	q.start()
+	return nil
+}
+
+// rejectedError carries a rejection from dispatch to respondWithError.
+type rejectedError struct{ rejected *engine.Rejected }
+
+func (e rejectedError) Error() string { return e.rejected.Detail }
+
+// respondWithError reports an error from dispatch to the client.
+func (q *request) respondWithError(err error) {
+	defer q.recoverPanic()
+	if e, ok := errors.AsType[rejectedError](err); ok {
+		q.reject(e.rejected)
+	} else if problem := ProblemOf(err); problem != nil {
+		q.fail(problem)
+	} else {
+		// The credentials are revoked. Disconnect instead of rejecting the request, because an earlier
+		// attempt may have succeeded and the client can retry with a new certificate.
+		q.out.end(err)
+	}
 }
 
 // countRequest adds a request to the statistics.
@@ -84,20 +135,19 @@ func (c *Caller) countRequest(now time.Time) {
 	}
 }
 
-// precheck rejects a request that exceeds the quota or is malformed. It runs on the node that receives the request, and again on
-// the leader.
-func (q *request) precheck() (ok bool) {
-	defer q.recoverPanic()
-	err := q.parse()
-	if rejected := q.checkQuota(); rejected != nil { // invalid requests count, too
-		q.fail(rejected)
+// precheck charges the request to the quota, and returns an error if it exceeds the quota or is
+// malformed. It runs on the node that receives the request, and again on the leader.
+func (q *request) precheck() (err error) {
+	defer q.recoverAsError(&err)
+	malformed := q.parse()
+	if problem := q.checkQuota(); problem != nil { // invalid requests count, too
 		q.pause = pauseAfterRejection
-		return false
+		return &ProblemError{problem}
 	}
-	if err != nil {
-		q.fail(invalid("%v", err))
+	if malformed != nil {
+		return &ProblemError{invalid("%v", malformed)}
 	}
-	return err == nil
+	return nil
 }
 
 // parse extracts and validates the fields needed to route and authorize the request.
@@ -160,32 +210,18 @@ func (q *request) parseConsistency() error {
 	return nil
 }
 
-// route reports whether to handle the request locally. If not, it relays the request to the leader.
-func (q *request) route(payload []byte) (here bool) {
-	if q.row.consistency.isLocal() || q.stale != nil || q.isPing() {
-		return true
+// needsLeader reports whether only the leader can serve the request.
+func (q *request) needsLeader() bool {
+	return !q.row.consistency.isLocal() && q.stale == nil && !q.isPing()
+}
+
+// awaitLeadership returns this node's leadership, or nil if it is not the leader. Most requests wait
+// briefly for an election to finish.
+func (q *request) awaitLeadership() *leadership.Leadership {
+	if current := q.server.tracker.Current(); current != nil || q.row.consistency == byLeaderAtOnce {
+		return current
 	}
-	q.leadership = q.server.tracker.Current()
-	if q.leadership == nil && q.row.consistency != byLeaderAtOnce {
-		q.leadership = q.server.leading(q.ctx)
-	}
-	switch {
-	case q.leadership == nil && q.stopLeadershipWatch != nil:
-		// This caller has received events from this node, which must not be mixed with another leader's.
-		q.Failed(leadership.ErrOver)
-		return false
-	case q.leadership == nil:
-		if p := q.forward(q.ctx, payload); p != nil {
-			q.fail(p)
-		}
-		return false
-	case q.relay != nil:
-		q.relay.close() // also closes this caller, whose sessions were bound on the previous leader
-		return false
-	}
-	q.endWithLeadership(q.leadership)
-	q.startSpan()
-	return true
+	return q.server.leading(q.ctx)
 }
 
 // startSpan starts tracing a command on the leader.
@@ -196,31 +232,29 @@ func (q *request) startSpan() {
 }
 
 // authorize checks the caller's access and performs stateless validation of the command.
-func (q *request) authorize(arrived time.Time) (ok bool) {
-	defer q.recoverPanic()
+func (q *request) authorize(arrived time.Time) (err error) {
+	defer q.recoverAsError(&err)
 	if rejected := cmp.Or(q.checkAccess(), q.checkRemoved()); rejected != nil {
-		q.reject(rejected)
-		return false
+		return rejectedError{rejected}
 	}
 	if q.row.who == ownSession || q.command != nil && engine.RequestOf(q.command) != nil {
 		if !q.conn.isBound(q.leadership, q.session) {
 			testprobe.Reached(testprobe.ServeNotBound)
-			q.fail(notBound(uint64(q.session)))
-			return false
+			return &ProblemError{notBound(uint64(q.session))}
 		}
 		q.conn.count(q.session, arrived)
 	}
 	if q.command != nil {
 		q.frame = nil
 		if rejected := engine.Check(q.command, q.server.limits); rejected != nil {
-			q.reject(rejected)
-			return false
+			return rejectedError{rejected}
 		}
 	}
-	return true
+	return nil
 }
 
-// start dispatches the request. Commands are submitted inline to preserve their order.
+// start runs the request's handler, which sends the response. Commands are submitted inline to
+// preserve their order.
 func (q *request) start() {
 	if q.row.consistency == inLog || q.row.consistency == byLeader || q.row.consistency == byLeaderAtOnce {
 		q.row.response(q)
