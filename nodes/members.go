@@ -18,15 +18,17 @@ import (
 
 // Add adds a node to the cluster. It becomes a voter once it is running and has caught up.
 func (n *Node) Add(ctx context.Context, node, address string) error {
-	return n.add(ctx, node, address, true)
+	_, err := n.add(ctx, node, address, true)
+	return err
 }
 
 // AddReplica adds a non-voting member, which serves watches and stale reads.
 func (n *Node) AddReplica(ctx context.Context, node, address string) error {
-	return n.add(ctx, node, address, false)
+	_, err := n.add(ctx, node, address, false)
+	return err
 }
 
-func (n *Node) add(ctx context.Context, node, address string, withVote bool) error {
+func (n *Node) add(ctx context.Context, node, address string, withVote bool) (changed bool, err error) {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		m, found, err := checkPlacement(r, node, address, "")
 		switch {
@@ -47,8 +49,8 @@ func (n *Node) add(ctx context.Context, node, address string, withVote bool) err
 	})
 }
 
-// Promote makes a replica a voter once it has caught up.
-func (n *Node) Promote(ctx context.Context, node string) error {
+// promote makes a replica a voter once it has caught up.
+func (n *Node) promote(ctx context.Context, node string) (changed bool, err error) {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		m, err := member(r, node)
 		if err != nil || m.Voter || m.Joining {
@@ -62,8 +64,8 @@ func (n *Node) Promote(ctx context.Context, node string) error {
 	})
 }
 
-// Demote makes a member a non-voting replica. It fails if the member is needed for quorum.
-func (n *Node) Demote(ctx context.Context, node string) error {
+// demote makes a member a non-voting replica. It fails if the member is needed for quorum.
+func (n *Node) demote(ctx context.Context, node string) (changed bool, err error) {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		m, err := member(r, node)
 		switch {
@@ -84,13 +86,9 @@ func (n *Node) Demote(ctx context.Context, node string) error {
 	})
 }
 
-// Replace lets a member rejoin with a new disk after the old one was lost, wiped or rolled back. The
-// member cannot vote until it has caught up.
-func (n *Node) Replace(ctx context.Context, node string) error {
-	return n.replaceDisk(ctx, node, "" /* any disk */)
-}
-
-func (n *Node) replaceDisk(ctx context.Context, node, lostDisk string) error {
+// replaceDisk lets a member rejoin with a new disk after the old one was lost, wiped or rolled back. The
+// member cannot vote until it has caught up. An empty lostDisk matches any disk.
+func (n *Node) replaceDisk(ctx context.Context, node, lostDisk string) (changed bool, err error) {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		m, err := member(r, node)
 		if err != nil {
@@ -110,10 +108,10 @@ func (n *Node) replaceDisk(ctx context.Context, node, lostDisk string) error {
 	})
 }
 
-// ReplaceBy replaces an existing voter, which may be down, with a new node. The new node joins as a
+// replaceBy replaces an existing voter, which may be down, with a new node. The new node joins as a
 // non-voter. Once it has caught up, reconcileMembers promotes it and removes the old voter. The
 // address may be empty if the new node is already a replica.
-func (n *Node) ReplaceBy(ctx context.Context, old, node, address string) error {
+func (n *Node) replaceBy(ctx context.Context, old, node, address string) (changed bool, err error) {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		if m, found := memberOf(r, node); address == "" {
 			if !found {
@@ -148,9 +146,9 @@ func (n *Node) ReplaceBy(ctx context.Context, old, node, address string) error {
 	})
 }
 
-// SetAddress changes a member's address. Unless force is set, it returns ErrNoQuorum if too few voters
+// setAddress changes a member's address. Unless force is set, it returns ErrNoQuorum if too few voters
 // are reachable at their stored addresses. This keeps a series of typos from breaking quorum.
-func (n *Node) SetAddress(ctx context.Context, node, address string, force bool) error {
+func (n *Node) setAddress(ctx context.Context, node, address string, force bool) (changed bool, err error) {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		if _, err := member(r, node); err != nil {
 			return err
@@ -176,9 +174,9 @@ func (n *Node) SetAddress(ctx context.Context, node, address string, force bool)
 	})
 }
 
-// Remove removes a member, unless its vote is needed for quorum. If asked to remove itself, the leader
+// remove removes a member, unless its vote is needed for quorum. If asked to remove itself, the leader
 // transfers leadership and returns raftwire.ErrNotLeader, and the caller must retry on the new leader.
-func (n *Node) Remove(ctx context.Context, node string) error {
+func (n *Node) remove(ctx context.Context, node string) (changed bool, err error) {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		m, found := memberOf(r, node)
 		if !found {
@@ -193,13 +191,10 @@ func (n *Node) Remove(ctx context.Context, node string) error {
 	})
 }
 
-// HandOver transfers leadership from one node to another. If to is empty, it picks the most up-to-date reachable
-// voter. After a successful transfer it returns raftwire.ErrNotLeader, and a retry on the new leader is a no-op.
-func (n *Node) HandOver(ctx context.Context, from, to string) error {
-	return n.handOverInTerm(ctx, from, to, 0 /* any term */)
-}
-
-func (n *Node) handOverInTerm(ctx context.Context, from, to string, term uint64) error {
+// handOverInTerm transfers leadership from one node to another. If to is empty, it picks the most up-to-date
+// reachable voter. Term 0 matches any term. After a successful transfer it returns raftwire.ErrNotLeader, and a
+// retry on the new leader is a no-op.
+func (n *Node) handOverInTerm(ctx context.Context, from, to string, term uint64) (changed bool, err error) {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		if to == n.cfg.Node || to == "" && from != n.cfg.Node {
 			return nil
@@ -240,21 +235,18 @@ func namesOf(members []raftwire.Server, except string) (names []string) {
 	return names
 }
 
-// change runs f while holding the membership lock, so that f sees the current members. If ctx has a
-// madeKey value, change sets it to indicate whether the membership changed.
-func (n *Node) change(ctx context.Context, f func(*raftwire.Raft) error) error {
+// change runs f while holding the membership lock, so that f sees the current members. It reports
+// whether the membership changed, even if it also returns an error.
+func (n *Node) change(ctx context.Context, f func(*raftwire.Raft) error) (changed bool, err error) {
 	n.changing <- struct{}{}
 	defer func() { <-n.changing }()
-	return n.withRaft(func(r *raftwire.Raft) error {
+	err = n.withRaft(func(r *raftwire.Raft) error {
 		if !r.Leading() {
 			return raftwire.ErrNotLeader
 		}
 		term, before := r.Term(), r.Members()
 		err := f(r)
-		changed := !slices.Equal(before, r.Members())
-		if made, _ := ctx.Value(madeKey{}).(*bool); made != nil {
-			*made = changed
-		}
+		changed = !slices.Equal(before, r.Members())
 		if raftwire.IsRejection(err) && r.CheckMembersIndex(ctx) != nil {
 			return raftwire.ErrMembersChanged // any other error would imply that no earlier attempt took effect
 		}
@@ -263,6 +255,7 @@ func (n *Node) change(ctx context.Context, f func(*raftwire.Raft) error) error {
 		}
 		return n.awaitCommit(ctx, r, term)
 	})
+	return changed, err
 }
 
 // awaitCommit waits for the current configuration to commit in this term. A retried request may find
@@ -280,9 +273,6 @@ func (n *Node) awaitCommit(ctx context.Context, r *raftwire.Raft, term uint64) e
 	}
 	return nil
 }
-
-// madeKey is the context key for a *bool that Node.change sets to true if it modified the membership.
-type madeKey struct{}
 
 // requestTimeout is the time limit for a membership request.
 const requestTimeout = 15 * time.Second
@@ -369,36 +359,36 @@ func (n *Node) ListMembers() *lockstepv1.MemberList {
 func (n *Node) ChangeMember(c *lockstepv1.ChangeMember) (made bool, err error) {
 	ctx, cancel := n.timeout(requestTimeout)
 	defer cancel()
-	err = n.changeMember(context.WithValue(ctx, madeKey{}, &made), c)
+	made, err = n.changeMember(ctx, c)
 	if over := (handedOverError{}); c.GetChange() == lockstepv1.ChangeMember_CHANGE_TRANSFER && errors.As(err, &over) {
 		c.Node, made = over.to, true
 	}
 	return made, err
 }
 
-func (n *Node) changeMember(ctx context.Context, c *lockstepv1.ChangeMember) error {
+func (n *Node) changeMember(ctx context.Context, c *lockstepv1.ChangeMember) (changed bool, err error) {
 	ctx = raftwire.WithMembersIndex(ctx, c.GetVersion().GetIndex())
 	switch c.GetChange() {
 	case lockstepv1.ChangeMember_CHANGE_ADD:
-		return n.Add(ctx, c.GetNode(), c.GetAddress())
+		return n.add(ctx, c.GetNode(), c.GetAddress(), true /* withVote */)
 	case lockstepv1.ChangeMember_CHANGE_ADD_REPLICA:
-		return n.AddReplica(ctx, c.GetNode(), c.GetAddress())
+		return n.add(ctx, c.GetNode(), c.GetAddress(), false /* withVote */)
 	case lockstepv1.ChangeMember_CHANGE_PROMOTE:
-		return n.Promote(ctx, c.GetNode())
+		return n.promote(ctx, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_DEMOTE:
-		return n.Demote(ctx, c.GetNode())
+		return n.demote(ctx, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_REPLACE:
 		if c.GetOld() != "" {
-			return n.ReplaceBy(ctx, c.GetOld(), c.GetNode(), c.GetAddress())
+			return n.replaceBy(ctx, c.GetOld(), c.GetNode(), c.GetAddress())
 		}
 		return n.replaceDisk(ctx, c.GetNode(), c.GetDisk())
 	case lockstepv1.ChangeMember_CHANGE_SET_ADDRESS:
-		return n.SetAddress(ctx, c.GetNode(), c.GetAddress(), c.GetForce())
+		return n.setAddress(ctx, c.GetNode(), c.GetAddress(), c.GetForce())
 	case lockstepv1.ChangeMember_CHANGE_REMOVE:
-		return n.Remove(ctx, c.GetNode())
+		return n.remove(ctx, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_TRANSFER:
 		return n.handOverInTerm(ctx, c.GetFromLeader(), c.GetNode(), c.GetVersion().GetTerm())
 	case lockstepv1.ChangeMember_CHANGE_UNSPECIFIED:
 	}
-	return fmt.Errorf("nodes: unsupported membership change %s; the client may be newer than the server", c.GetChange())
+	return false, fmt.Errorf("nodes: unsupported membership change %s; the client may be newer than the server", c.GetChange())
 }
