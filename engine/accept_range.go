@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 
 	"lockstep/api/routes"
@@ -34,7 +35,7 @@ const (
 
 func (*AcceptRange) lock() (string, authz.Permissions) { return everything, authz.Admin }
 
-func (c *AcceptRange) check() string { return firstOf(c.checkHeader(), textOf(c.Range.Validate())) }
+func (c *AcceptRange) check() error { return cmp.Or(c.checkHeader(), c.Range.Validate()) }
 
 // awaitedRoute looks up a pending route to this cluster by exact range and number. The cluster must be active.
 func (st *state) awaitedRoute(r routes.Range, number Token) (routes.Route, bool) {

@@ -105,22 +105,22 @@ func (st *state) HidesSession(owner, principal string) bool {
 	return owner != principal && !st.PermissionsOf(principal).May(authz.Read, everything)
 }
 
-func (c *SetACL) check() string {
-	return firstOf(c.checkHeader(), c.List.Check(checkPrincipal))
+func (c *SetACL) check() error {
+	return cmp.Or(c.checkHeader(), c.List.Check(checkPrincipal))
 }
 
-func checkPrincipal(name string) string { return checkText("principal", name, MaxPrincipalBytes) }
+func checkPrincipal(name string) error { return checkText("principal", name, MaxPrincipalBytes) }
 
 // setACL replaces the access control list, rejecting changes that would lock operators out.
 func (e *Engine) setACL(s *session, c *SetACL) Result {
 	old, version := e.ACL()
 	of := c.List.Of(s.client.Principal)
-	list, wrong := old.After(&c.List)
+	list, err := old.After(&c.List)
 	switch {
 	case c.Version != version:
 		return e.reject(ReasonVersion)
-	case wrong != "":
-		return e.invalid(wrong)
+	case err != nil:
+		return e.invalid(err.Error())
 	case len(c.List.Rules) > 0 && !c.List.Governed():
 		return e.lockout("no principal would be able to change the ACL: grant the admin permission on / to an operator first")
 	case !c.AllowLockout && len(c.List.Rules) == 0 && len(old.Rules) > 0:

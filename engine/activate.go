@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"time"
 
 	"lockstep/api/routes"
@@ -27,8 +28,8 @@ type ActivateCluster struct {
 
 func (*ActivateCluster) lock() (string, authz.Permissions) { return everything, authz.Admin }
 
-func (c *ActivateCluster) check() string {
-	return firstOf(c.checkHeader(), textOf(c.Table.Validate()), checkSome("route", c.First || len(c.Table.Routes) > 0))
+func (c *ActivateCluster) check() error {
+	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkSome("route", c.First || len(c.Table.Routes) > 0))
 }
 
 // TokenAt returns the highest token that a cluster with a correct clock could have issued by time t.

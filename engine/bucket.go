@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"math"
 	"math/bits"
 	"time"
@@ -86,9 +87,9 @@ func divideUp(hi, lo, by uint64) uint64 {
 	return quotient + min(remainder, 1)
 }
 
-func (b Bucket) check() string {
+func (b Bucket) check() error {
 	if b.Used > MaxRate || b.Fraction >= uint64(b.Period) {
-		return "the number of permits in use is out of range"
+		return errors.New("the number of permits in use is out of range")
 	}
 	return checkRate(b.Rate, b.Period)
 }

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"time"
 	"unicode/utf8"
@@ -12,113 +14,96 @@ import (
 
 // Check validates cmd independently of the engine state and returns a rejection if it is invalid.
 // Nodes call it before proposing a command, and Apply calls it again because it cannot trust the log
-// contents. The Limits argument is currently unused.
-func Check(cmd Command, _ Limits) *Rejected {
-	if what := cmd.check(); what != "" {
-		return &Rejected{Reason: ReasonInvalid, Detail: what}
+// contents.
+func Check(cmd Command) *Rejected {
+	if err := cmd.check(); err != nil {
+		return &Rejected{Reason: ReasonInvalid, Detail: err.Error()}
 	}
 	return nil
 }
 
-func (c *BecomeLeader) check() string {
+func (c *BecomeLeader) check() error {
 	if EpochOf(c.Token) >= MaxEpoch {
-		return "the first token is too high"
+		return errors.New("the first token is too high")
 	}
-	return firstOf(checkText("node", c.Node, MaxNodeBytes), checkSome("node", len(c.Node) > 0), checkSome("term", c.Term > 0))
+	return cmp.Or(checkText("node", c.Node, MaxNodeBytes), checkSome("node", len(c.Node) > 0), checkSome("term", c.Term > 0))
 }
 
-func (c *Unresponsive) check() string {
-	return firstOf(checkDecision(c.Term, c.Session), checkSpan("observed silence", c.Observed, 1, MaxTTL))
+func (c *Unresponsive) check() error {
+	return cmp.Or(checkDecision(c.Term, c.Session), checkSpan("observed silence", c.Observed, 1, MaxTTL))
 }
 
-func (c *Release) check() string {
-	return firstOf(c.checkHeader(), checkSome("owner", c.Owner > 0), checkSome("token", c.Token > 0), checkPath(c.Path))
+func (c *Release) check() error {
+	return cmp.Or(c.checkHeader(), checkSome("owner", c.Owner > 0), checkSome("token", c.Token > 0), checkPath(c.Path))
 }
 
-func (c *Revoke) check() string {
-	return firstOf(c.checkHeader(), checkSome("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
+func (c *Revoke) check() error {
+	return cmp.Or(c.checkHeader(), checkSome("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
 }
 
-func (c *RevocationSeen) check() string {
-	return firstOf(c.checkHeader(), checkSome("revocation number", c.Number > 0))
+func (c *RevocationSeen) check() error {
+	return cmp.Or(c.checkHeader(), checkSome("revocation number", c.Number > 0))
 }
 
-func (c *RaiseClusterVersion) check() string {
-	return firstOf(checkSome("term", c.Term > 0), checkSome("version", c.Version > 0))
+func (c *RaiseClusterVersion) check() error {
+	return cmp.Or(checkSome("term", c.Term > 0), checkSome("version", c.Version > 0))
 }
 
-func (c *Tick) check() string          { return checkSome("term", c.Term > 0) }
-func (c *EndSession) check() string    { return c.checkHeader() }
-func (c *Alive) check() string         { return checkDecision(c.Term, c.Session) }
-func (c *ExpireSession) check() string { return checkDecision(c.Term, c.Session) }
+func (c *Tick) check() error          { return checkSome("term", c.Term > 0) }
+func (c *EndSession) check() error    { return c.checkHeader() }
+func (c *Alive) check() error         { return checkDecision(c.Term, c.Session) }
+func (c *ExpireSession) check() error { return checkDecision(c.Term, c.Session) }
 
 // checkDecision validates a leader-generated command that targets a session.
-func checkDecision(term uint64, s SessionID) string {
-	return firstOf(checkSome("term", term > 0), checkSome("session", s > 0))
+func checkDecision(term uint64, s SessionID) error {
+	return cmp.Or(checkSome("term", term > 0), checkSome("session", s > 0))
 }
 
-// firstOf returns the first non-empty error message.
-func firstOf(complaints ...string) string {
-	for _, c := range complaints {
-		if c != "" {
-			return c
-		}
-	}
-	return ""
-}
-
-func checkSome(name string, ok bool) string {
+func checkSome(name string, ok bool) error {
 	if ok {
-		return ""
+		return nil
 	}
-	return "no " + name + " was specified"
+	return errors.New("no " + name + " was specified")
 }
 
-func checkText(name, text string, limit int) string {
+func checkText(name, text string, limit int) error {
 	switch {
 	case len(text) > limit:
-		return fmt.Sprintf("%s is too long: %d bytes (maximum %d)", name, len(text), limit)
+		return fmt.Errorf("%s is too long: %d bytes (maximum %d)", name, len(text), limit)
 	case !utf8.ValidString(text):
-		return "the " + name + " is not valid UTF-8"
+		return errors.New("the " + name + " is not valid UTF-8")
 	default:
-		return ""
+		return nil
 	}
 }
 
-func checkSpan(name string, d, low, high time.Duration) string {
+func checkSpan(name string, d, low, high time.Duration) error {
 	if d < low || d > high {
-		return fmt.Sprintf("invalid %s %v: must be between %v and %v", name, d, low, high)
+		return fmt.Errorf("invalid %s %v: must be between %v and %v", name, d, low, high)
 	}
-	return ""
+	return nil
 }
 
-func checkPath(path string) string { return errorText(lockpath.Validate(path)) }
+func checkPath(path string) error { return lockpath.Validate(path) }
 
-func errorText(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
-}
-
-func (r *Request) checkHeader() string {
+func (r *Request) checkHeader() error {
 	switch {
 	case r.Session == 0:
-		return "no session was specified"
+		return errors.New("no session was specified")
 	case r.Sequence == 0 || r.Sequence > MaxSequence:
-		return fmt.Sprintf("invalid sequence number %d: must be between 1 and %d", r.Sequence, uint64(MaxSequence))
+		return fmt.Errorf("invalid sequence number %d: must be between 1 and %d", r.Sequence, uint64(MaxSequence))
 	case r.AckedThrough >= r.Sequence:
-		return fmt.Sprintf("request %d cannot acknowledge its own response", r.Sequence)
+		return fmt.Errorf("request %d cannot acknowledge its own response", r.Sequence)
 	default:
-		return ""
+		return nil
 	}
 }
 
-func (c *OpenSession) check() string {
+func (c *OpenSession) check() error {
 	if len(c.Outers) > MaxOuters {
-		return fmt.Sprintf("session is nested in too many owners: %d (maximum %d)", len(c.Outers), MaxOuters)
+		return fmt.Errorf("session is nested in too many owners: %d (maximum %d)", len(c.Outers), MaxOuters)
 	}
-	return firstOf(
+	return cmp.Or(
 		checkTTL(c.TTL, c.Grace),
 		checkSome("secret", c.SecretHash != [32]byte{}),
 		checkText("principal", c.Principal, MaxPrincipalBytes),
@@ -127,125 +112,125 @@ func (c *OpenSession) check() string {
 }
 
 // checkTTL checks that the TTL is in range and that the grace period is safe for it.
-func checkTTL(ttl, grace time.Duration) string {
-	if what := checkSpan("TTL", ttl, MinTTL, MaxTTL); what != "" {
-		return what
+func checkTTL(ttl, grace time.Duration) error {
+	if err := checkSpan("TTL", ttl, MinTTL, MaxTTL); err != nil {
+		return err
 	}
 	if grace < logtime.MinGrace(ttl) || grace >= ttl {
-		return fmt.Sprintf("invalid grace period %v: must be less than the TTL (%v) and at least %v to allow for clock drift",
+		return fmt.Errorf("invalid grace period %v: must be less than the TTL (%v) and at least %v to allow for clock drift",
 			grace, ttl, logtime.MinGrace(ttl))
 	}
-	return ""
+	return nil
 }
 
-func (c *Acquire) check() string {
+func (c *Acquire) check() error {
 	switch {
 	case c.Owner == 0:
-		return "no owner was specified"
+		return errors.New("no owner was specified")
 	case len(c.And) >= MaxLocksAtOnce:
-		return fmt.Sprintf("too many locks in one request: %d (maximum %d)", len(c.And)+1, MaxLocksAtOnce)
+		return fmt.Errorf("too many locks in one request: %d (maximum %d)", len(c.And)+1, MaxLocksAtOnce)
 	case c.Priority > MaxPriority:
-		return fmt.Sprintf("invalid priority %d: must be between 0 and %d", c.Priority, MaxPriority)
+		return fmt.Errorf("invalid priority %d: must be between 0 and %d", c.Priority, MaxPriority)
 	}
-	if what := firstOf(checkWait(c.Wait), c.checkLocks(), c.Source.check()); what != "" {
-		return what
+	if err := cmp.Or(checkWait(c.Wait), c.checkLocks(), c.Source.check()); err != nil {
+		return err
 	}
 	if c.Hold != 0 {
-		if what := checkSpan("hold", c.Hold, MinHold, MaxHold); what != "" {
-			return what
+		if err := checkSpan("hold", c.Hold, MinHold, MaxHold); err != nil {
+			return err
 		}
 	}
-	if what := checkSpan("delay", c.Delay, 0, MaxDelay); what != "" {
-		return what
+	if err := checkSpan("delay", c.Delay, 0, MaxDelay); err != nil {
+		return err
 	}
 	return c.checkHeader()
 }
 
-func (c *Acquire) checkLocks() string {
-	if what := (&LockRequest{c.Path, c.Mode, c.Permits, c.Of}).check(); what != "" || len(c.And) == 0 {
-		return what
+func (c *Acquire) checkLocks() error {
+	if err := (&LockRequest{c.Path, c.Mode, c.Permits, c.Of}).check(); err != nil || len(c.And) == 0 {
+		return err
 	}
 	before := LockRequest{Path: c.Path, Mode: c.Mode}
 	for i := range c.And {
 		w := &c.And[i]
-		switch what := w.check(); {
-		case what != "":
-			return what
+		switch err := w.check(); {
+		case err != nil:
+			return err
 		case w.Path == before.Path:
-			return w.Path + " is listed twice: remove the duplicate"
+			return errors.New(w.Path + " is listed twice: remove the duplicate")
 		case w.Path < before.Path:
-			return fmt.Sprintf("%s is listed after %s: locks must be sorted by path", w.Path, before.Path)
+			return fmt.Errorf("%s is listed after %s: locks must be sorted by path", w.Path, before.Path)
 		}
 		before = *w
 	}
-	return ""
+	return nil
 }
 
-func (w *LockRequest) check() string {
+func (w *LockRequest) check() error {
 	switch {
 	case !w.Mode.Valid():
-		return fmt.Sprintf("unknown mode %d", uint8(w.Mode))
+		return fmt.Errorf("unknown mode %d", uint8(w.Mode))
 	case w.Mode != mode.Permit && (w.Permits != 0 || w.Of != 0):
-		return "permits cannot be combined with a lock mode: omit the mode to use a semaphore"
+		return errors.New("permits cannot be combined with a lock mode: omit the mode to use a semaphore")
 	case w.Mode == mode.Permit && (w.Permits == 0 || w.Permits > w.Of || w.Of > MaxPermits):
-		return fmt.Sprintf("invalid permits %d/%d: must be between 1 and the semaphore size (at most %d)", w.Permits, w.Of, MaxPermits)
+		return fmt.Errorf("invalid permits %d/%d: must be between 1 and the semaphore size (at most %d)", w.Permits, w.Of, MaxPermits)
 	default:
 		return checkPath(w.Path)
 	}
 }
 
-func (c *SetRules) check() string {
+func (c *SetRules) check() error {
 	switch {
 	case c.Hierarchy > Unset:
-		return fmt.Sprintf("unknown hierarchy setting %d", uint8(c.Hierarchy))
+		return fmt.Errorf("unknown hierarchy setting %d", uint8(c.Hierarchy))
 	case c.Hierarchy == Unset && *c != SetRules{Request: c.Request, Path: c.Path, Hierarchy: Unset}:
-		return "cannot remove and set rules in the same request: send two separate requests"
+		return errors.New("cannot remove and set rules in the same request: send two separate requests")
 	case c.Policy != 0 && !c.Policy.Valid():
-		return fmt.Sprintf("unknown policy %d", uint8(c.Policy))
+		return fmt.Errorf("unknown policy %d", uint8(c.Policy))
 	case c.Scheme != 0 && !c.Scheme.Valid():
-		return fmt.Sprintf("unknown deadlock scheme %d", uint8(c.Scheme))
+		return fmt.Errorf("unknown deadlock scheme %d", uint8(c.Scheme))
 	case c.Hierarchy == 0 && c.Policy == 0 && c.Scheme == 0 && c.Step == 0 && c.Seed == 0:
-		return "no rule was specified: set at least one"
+		return errors.New("no rule was specified: set at least one")
 	}
 	if c.Step != 0 {
-		if what := checkSpan("waiting step", c.Step, MinStep, MaxStep); what != "" {
-			return what
+		if err := checkSpan("waiting step", c.Step, MinStep, MaxStep); err != nil {
+			return err
 		}
 	}
 	if c.Path == everything {
 		return c.checkHeader()
 	}
-	return firstOf(c.checkHeader(), checkPath(c.Path))
+	return cmp.Or(c.checkHeader(), checkPath(c.Path))
 }
 
-func checkWait(w Waiting) string {
+func checkWait(w Waiting) error {
 	if w == NoWait || w == WaitForever {
-		return ""
+		return nil
 	}
 	return checkSpan("wait", time.Duration(w), MinWait, MaxWait)
 }
 
-func (c *Convert) check() string {
+func (c *Convert) check() error {
 	switch {
 	case c.Owner == 0:
-		return "no owner was specified"
+		return errors.New("no owner was specified")
 	case !c.Mode.Valid() || c.Mode == mode.Permit:
-		return fmt.Sprintf("cannot convert to unknown mode %d", uint8(c.Mode))
+		return fmt.Errorf("cannot convert to unknown mode %d", uint8(c.Mode))
 	case c.Token == 0:
-		return "no token was specified"
+		return errors.New("no token was specified")
 	}
-	return firstOf(checkWait(c.Wait), c.checkHeader(), checkPath(c.Path))
+	return cmp.Or(checkWait(c.Wait), c.checkHeader(), checkPath(c.Path))
 }
 
-func (c *Cancel) check() string {
-	switch what := c.checkHeader(); {
-	case what != "":
-		return what
+func (c *Cancel) check() error {
+	switch err := c.checkHeader(); {
+	case err != nil:
+		return err
 	case c.Target == 0 || c.Target > MaxSequence:
-		return fmt.Sprintf("invalid target sequence number %d: must be between 1 and %d", c.Target, uint64(MaxSequence))
+		return fmt.Errorf("invalid target sequence number %d: must be between 1 and %d", c.Target, uint64(MaxSequence))
 	case c.Target == c.Sequence:
-		return "a request cannot cancel itself"
+		return errors.New("a request cannot cancel itself")
 	default:
-		return ""
+		return nil
 	}
 }

@@ -1,5 +1,7 @@
 package engine
 
+import "cmp"
+
 // Client describes the client of a session or lease. It is immutable.
 type Client struct {
 	// Principal is the authenticated identity.
@@ -24,8 +26,8 @@ func (c *ChangeKeys) client() Client {
 }
 
 // check validates the client-supplied fields.
-func (c Client) check() string {
-	return firstOf(
+func (c Client) check() error {
+	return cmp.Or(
 		checkText("label", c.Label, MaxLabelBytes),
 		checkText("host", c.Host, MaxHostBytes),
 		checkText("client kind", c.Kind, MaxClientKindBytes),

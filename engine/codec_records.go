@@ -139,7 +139,7 @@ func (x codec) acl(a *acl) codec {
 	if x.writes() {
 		return x
 	}
-	return x.must(a.version > 0 && a.Settled() && a.Check(checkPrincipal) == "" && (len(a.Rules) == 0 || a.Governed()))
+	return x.must(a.version > 0 && a.Settled() && a.Check(checkPrincipal) == nil && (len(a.Rules) == 0 || a.Governed()))
 }
 
 func (x codec) links(links *[]Link) codec {
@@ -290,7 +290,7 @@ func (x codec) holder(g *grant) codec {
 	}
 	if !x.writes() {
 		g.setTerms(t)
-		x = x.must(t.source.check() == "")
+		x = x.must(t.source.check() == nil)
 	}
 	return x
 }
@@ -372,9 +372,9 @@ func (x codec) waiterRecord(w *waiter) codec {
 	}
 	w.key.Waiter, w.key.Front = uint64(w.id), w.convert != 0
 	for i := range w.requested {
-		x = x.must(w.requested[i].check() == "" && (i == 0 || w.requested[i].Path > w.requested[i-1].Path))
+		x = x.must(w.requested[i].check() == nil && (i == 0 || w.requested[i].Path > w.requested[i-1].Path))
 	}
-	return x.must(len(w.requested) > 0 && len(w.requested) <= MaxLocksAtOnce && w.source.check() == "")
+	return x.must(len(w.requested) > 0 && len(w.requested) <= MaxLocksAtOnce && w.source.check() == nil)
 }
 
 func appendHeader(dst []byte, st *state) []byte {

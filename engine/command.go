@@ -18,8 +18,8 @@ type CommandKind uint8
 type Command interface {
 	Kind() CommandKind
 	header() *Request
-	// check performs stateless validation. It returns an error message, or "" if the command is valid.
-	check() string
+	// check performs stateless validation.
+	check() error
 }
 
 // onLock is implemented by single-lock requests. It determines their weight and required permission.

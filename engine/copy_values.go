@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -65,24 +67,24 @@ type copyMark struct {
 
 func (*CopyValues) lock() (string, authz.Permissions) { return everything, authz.Admin }
 
-func (c *CopyValues) check() string {
+func (c *CopyValues) check() error {
 	if len(c.Values) > MaxCopiedValues || EpochOf(c.Number) >= MaxEpoch {
-		return fmt.Sprintf("a copy request can have at most %d values, and its number must fit in 53 bits", MaxCopiedValues)
+		return fmt.Errorf("a copy request can have at most %d values, and its number must fit in 53 bits", MaxCopiedValues)
 	}
 	for i, v := range c.Values {
-		if wrong := firstOf(checkPath(v.Path), checkPrincipal(v.Principal), v.checkRecord()); wrong != "" {
-			return wrong
+		if err := cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), v.checkRecord()); err != nil {
+			return err
 		}
 		switch {
 		case v.Run != nil && v.Run.State == RunRunning:
-			return "cannot copy a run that is in progress"
+			return errors.New("cannot copy a run that is in progress")
 		case i > 0 && v.key().compare(c.Values[i-1].key()) <= 0:
-			return "values must be sorted by path in ascending order"
+			return errors.New("values must be sorted by path in ascending order")
 		case len(v.Data) > MaxValueBytes || (v.Data == "") != (v.Version == 0) || Token(v.Version) >= FirstToken(MaxEpoch):
-			return fmt.Sprintf("a copied value must have both data (1 to %d bytes) and a 53-bit version, or neither", MaxValueBytes)
+			return fmt.Errorf("a copied value must have both data (1 to %d bytes) and a 53-bit version, or neither", MaxValueBytes)
 		}
 	}
-	return firstOf(c.checkHeader(), textOf(c.Range.Validate()))
+	return cmp.Or(c.checkHeader(), c.Range.Validate())
 }
 
 func (c *CopyValues) weight() int {

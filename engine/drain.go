@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -71,14 +72,14 @@ const drainIsOver = "the drain has ended because it timed out, another move canc
 func (*Drain) lock() (string, authz.Permissions)         { return everything, authz.Admin }
 func (*TransferRange) lock() (string, authz.Permissions) { return everything, authz.Admin }
 
-func (c *Drain) check() string {
-	return firstOf(
-		c.checkHeader(), textOf(c.Range.Validate()), textOf(routes.ValidateName("cluster", c.To)), checkSpan("drain", c.For, 0, MaxDrain),
+func (c *Drain) check() error {
+	return cmp.Or(
+		c.checkHeader(), c.Range.Validate(), routes.ValidateName("cluster", c.To), checkSpan("drain", c.For, 0, MaxDrain),
 	)
 }
 
-func (c *TransferRange) check() string {
-	return firstOf(c.checkHeader(), checkSome("drain number", c.Number > 0))
+func (c *TransferRange) check() error {
+	return cmp.Or(c.checkHeader(), checkSome("drain number", c.Number > 0))
 }
 
 // Draining returns the drain in progress, if any.

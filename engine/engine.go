@@ -185,7 +185,7 @@ const maxEventsKept = 1024
 func (e *Engine) NoteIndex(index uint64) { e.index = max(e.index, index) }
 
 func (e *Engine) execute(c Command) Result {
-	if rejection := Check(c, e.limits); rejection != nil {
+	if rejection := Check(c); rejection != nil {
 		rejection.Position = e.position()
 		return rejection
 	}

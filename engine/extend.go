@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"time"
 
 	"lockstep/engine/authz"
@@ -25,8 +26,8 @@ type Extend struct {
 
 func (c *Extend) lock() (string, authz.Permissions) { return c.Path, authz.Acquire }
 
-func (c *Extend) check() string {
-	return firstOf(
+func (c *Extend) check() error {
+	return cmp.Or(
 		c.checkHeader(), checkSome("owner", c.Owner > 0), checkSome("token", c.Token > 0), checkPath(c.Path),
 		checkSpan("hold", c.Hold, MinHold, MaxHold),
 	)

@@ -1,13 +1,18 @@
 package engine
 
-import "lockstep/engine/cow"
+import (
+	"cmp"
+	"errors"
+
+	"lockstep/engine/cow"
+)
 
 // recordsWellFormed checks that keyed records are valid, indexed, counted and within limits.
 func recordsWellFormed(e *Engine) error {
 	var expiring, waiters int
 	for key, r := range cow.All(&e.records) {
-		if what := e.checkStoredRecord(r); what != "" {
-			return violated("%v: %s", key, what)
+		if err := e.checkStoredRecord(r); err != nil {
+			return violated("%v: %w", key, err)
 		}
 		if r.expires != 0 {
 			expiring++
@@ -23,21 +28,21 @@ func recordsWellFormed(e *Engine) error {
 	return nil
 }
 
-func (e *Engine) checkStoredRecord(r *keyedRecord) string {
+func (e *Engine) checkStoredRecord(r *keyedRecord) error {
 	_, indexed := cow.Get(&e.expiries, expiryKey{r.expires, r.key})
 	switch {
 	case indexed != (r.expires != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunning()):
-		return "wrong expiry"
-	case r.key.Kind == RecordLimiter && (!indexed || r.updated > e.time || len(r.waiters) > MaxRateWaiters || r.bucket.check() != ""):
-		return "invalid limiter"
+		return errors.New("wrong expiry")
+	case r.key.Kind == RecordLimiter && (!indexed || r.updated > e.time || len(r.waiters) > MaxRateWaiters || r.bucket.check() != nil):
+		return errors.New("invalid limiter")
 	}
 	for i, w := range r.waiters {
 		if w.cost > MaxRate || w.arrival > e.lastArrival || i > 0 && w.arrival < r.waiters[i-1].arrival {
-			return "invalid queue"
+			return errors.New("invalid queue")
 		}
 	}
 	v := r.copyAt(e.time)
-	return firstOf(checkPath(v.Path), checkPrincipal(v.Principal), checkSome("content", v.hasRecord()), v.checkRecord())
+	return cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), checkSome("content", v.hasRecord()), v.checkRecord())
 }
 
 // runsHoldTheirLock checks that each active run has its own exclusive grant, so that a job's runs never overlap.

@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -100,43 +102,43 @@ func (c *ChangeKeys) weight() (weight int) {
 	return max(1, weight)
 }
 
-func (c *ChangeKeys) check() string {
+func (c *ChangeKeys) check() error {
 	if len(c.Keys) == 0 || len(c.Keys) > MaxKeysAtOnce {
-		return fmt.Sprintf("invalid number of keys %d: must be between 1 and %d", len(c.Keys), MaxKeysAtOnce)
+		return fmt.Errorf("invalid number of keys %d: must be between 1 and %d", len(c.Keys), MaxKeysAtOnce)
 	}
 	values := 0
 	for i := range c.Keys {
 		k := &c.Keys[i]
-		if wrong := firstOf(checkPath(k.Path), k.check()); wrong != "" {
-			return wrong
+		if err := cmp.Or(checkPath(k.Path), k.check()); err != nil {
+			return err
 		}
 		if i > 0 && (k.Path <= c.Keys[i-1].Path || lockpath.Depth(k.Path) != lockpath.Depth(c.Keys[0].Path)) {
-			return "key paths must be in ascending order and have the same number of segments"
+			return errors.New("key paths must be in ascending order and have the same number of segments")
 		}
 		if k.Action == KeyPut || k.Data != "" {
 			values++
 		}
 	}
 	if values > MaxLocksAtOnce {
-		return fmt.Sprintf("too many values in one request: %d (maximum %d)", values, MaxLocksAtOnce)
+		return fmt.Errorf("too many values in one request: %d (maximum %d)", values, MaxLocksAtOnce)
 	}
-	return firstOf(checkBearer(c.SecretHash, c.Principal), c.client().check())
+	return cmp.Or(checkBearer(c.SecretHash, c.Principal), c.client().check())
 }
 
-func (k *KeyChange) check() string {
+func (k *KeyChange) check() error {
 	switch {
 	case lockpath.Depth(k.Path) > plainPlaces:
-		return fmt.Sprintf("key path is too deep: %d segments (maximum %d)", lockpath.Depth(k.Path), plainPlaces)
+		return fmt.Errorf("key path is too deep: %d segments (maximum %d)", lockpath.Depth(k.Path), plainPlaces)
 	case k.Action > KeyDelete:
-		return "unknown key action"
+		return errors.New("unknown key action")
 	case k.Action != 0 && k.Blocked, k.Action > KeyPut && k.Token == 0:
-		return "the action is not valid for the key's expected state"
+		return errors.New("the action is not valid for the key's expected state")
 	case len(k.Data) > MaxValueBytes:
-		return fmt.Sprintf("value is too large: %d bytes (maximum %d)", len(k.Data), MaxValueBytes)
+		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(k.Data), MaxValueBytes)
 	case k.Hold != 0:
 		return checkSpan("hold", k.Hold, MinHold, MaxKeyHold)
 	}
-	return ""
+	return nil
 }
 
 const minKeyChangeBytes = 8

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -74,21 +75,21 @@ func (c *Acquire) sort() {
 	c.And = all[1:]
 }
 
-func (c *AcquireLease) check() string {
+func (c *AcquireLease) check() error {
 	switch {
 	case len(c.Data) > MaxValueBytes:
-		return fmt.Sprintf("value is too large: %d bytes (maximum %d)", len(c.Data), MaxValueBytes)
+		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(c.Data), MaxValueBytes)
 	case c.Data != "" && c.Mode != Exclusive:
-		return "only an exclusive lease can have a value"
+		return errors.New("only an exclusive lease can have a value")
 	case c.Version != 0 && !c.Checked:
-		return "a version was specified without enabling the version check"
+		return errors.New("a version was specified without enabling the version check")
 	}
 	request := c.acquire()
-	return firstOf(checkBearer(c.SecretHash, c.Principal), c.client().check(), request.check())
+	return cmp.Or(checkBearer(c.SecretHash, c.Principal), c.client().check(), request.check())
 }
 
-func checkBearer(secretHash [32]byte, principal string) string {
-	return firstOf(checkSome("secret", secretHash != [32]byte{}), checkPrincipal(principal))
+func checkBearer(secretHash [32]byte, principal string) error {
+	return cmp.Or(checkSome("secret", secretHash != [32]byte{}), checkPrincipal(principal))
 }
 
 // fingerprintOf hashes a request, ignoring the client description, wait and source because they may

@@ -45,18 +45,18 @@ type ReleaseLease struct {
 	Adopter uint64
 }
 
-func (c *ExtendLease) check() string {
+func (c *ExtendLease) check() error {
 	hold := cmp.Or(c.Hold, MinHold)
-	return firstOf(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path), checkSpan("hold", hold, MinHold, MaxHold))
+	return cmp.Or(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path), checkSpan("hold", hold, MinHold, MaxHold))
 }
 
-func (c *ReleaseLease) check() string {
-	return firstOf(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path))
+func (c *ReleaseLease) check() error {
+	return cmp.Or(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path))
 }
 
-func checkCondition(path string) string {
+func checkCondition(path string) error {
 	if path == "" {
-		return ""
+		return nil
 	}
 	return checkPath(path)
 }

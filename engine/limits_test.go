@@ -342,7 +342,7 @@ func TestCommandLimits(t *testing.T) {
 		{"cancel without session", &Cancel{Target: 5}, "no session"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			rejection := Check(c.c, DefaultLimits())
+			rejection := Check(c.c)
 			tr := newTrial(t, nil)
 			if c.want == "" {
 				require.Nil(t, rejection)
@@ -404,7 +404,7 @@ func TestOutOfOrderEntriesPanic(t *testing.T) {
 type foreign struct{ Request }
 
 func (*foreign) Kind() CommandKind { return 99 }
-func (*foreign) check() string     { return "" }
+func (*foreign) check() error      { return nil }
 
 // Requeueing is rate limited by log time, so repeated rule changes cannot overload replicas that have
 // long queues.

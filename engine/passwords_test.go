@@ -67,7 +67,7 @@ func TestFullRevocationListFitsASnapshotAndStillRevokes(t *testing.T) {
 		{Principal: "ci", Password: "0123456789ab"}: true,
 		{Principal: "*", Before: 1}:                 true,
 	} {
-		_, wrong := list.After(&authz.List{Revoked: []authz.Revoked{r}})
-		require.Equal(t, fits, wrong == "", "%+v: %s", r, wrong)
+		_, err := list.After(&authz.List{Revoked: []authz.Revoked{r}})
+		require.Equal(t, fits, err == nil, "%+v: %v", r, err)
 	}
 }

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -112,60 +114,60 @@ func limitFor(hasKey bool, limit uint64) uint64 {
 	return limit
 }
 
-func (c *TakePermits) check() string {
+func (c *TakePermits) check() error {
 	if len(c.Limits) == 0 || len(c.Limits) > MaxLimitsAtOnce {
-		return fmt.Sprintf("invalid number of limits %d: must be between 1 and %d", len(c.Limits), MaxLimitsAtOnce)
+		return fmt.Errorf("invalid number of limits %d: must be between 1 and %d", len(c.Limits), MaxLimitsAtOnce)
 	}
 	for i, l := range c.Limits {
-		if what := l.check(); what != "" {
-			return what
+		if err := l.check(); err != nil {
+			return err
 		}
 		if slices.ContainsFunc(c.Limits[:i], func(other RateLimit) bool { return other.id() == l.id() }) {
-			return l.Path + " appears twice with the same key and period: give each limit its own path"
+			return errors.New(l.Path + " appears twice with the same key and period: give each limit its own path")
 		}
 	}
 	if c.Wait < WaitForever {
-		return "invalid negative wait: use -1 to wait indefinitely"
+		return errors.New("invalid negative wait: use -1 to wait indefinitely")
 	}
 	if c.Peek && (c.Wait != NoWait || c.Withdraw) {
-		return "a request that only reads a limiter cannot wait or withdraw"
+		return errors.New("a request that only reads a limiter cannot wait or withdraw")
 	}
 	return checkPrincipal(c.Principal)
 }
 
-func (l *RateLimit) check() string {
-	switch what := firstOf(checkPath(l.Path), checkHash(l.Key), checkRate(l.Rate, l.Period)); {
-	case what != "":
-		return what
+func (l *RateLimit) check() error {
+	switch err := cmp.Or(checkPath(l.Path), checkHash(l.Key), checkRate(l.Rate, l.Period)); {
+	case err != nil:
+		return err
 	case l.Burst == 0 || l.Burst > MaxRate:
-		return fmt.Sprintf("invalid burst %d: must be between 1 and %d", l.Burst, MaxRate)
+		return fmt.Errorf("invalid burst %d: must be between 1 and %d", l.Burst, MaxRate)
 	case l.Cost == 0 || l.Cost > l.Burst:
-		return fmt.Sprintf("invalid cost %d: must be between 1 and the burst (%d)", l.Cost, l.Burst)
+		return fmt.Errorf("invalid cost %d: must be between 1 and the burst (%d)", l.Cost, l.Burst)
 	case l.Burst > l.Rate && Bucket{Rate: l.Rate, Period: l.Period, Used: l.Burst}.refillTime() > MaxPeriod:
-		return fmt.Sprintf("a burst of %d takes over 10 years to refill at %d per %v: lower the burst", l.Burst, l.Rate, l.Period)
+		return fmt.Errorf("a burst of %d takes over 10 years to refill at %d per %v: lower the burst", l.Burst, l.Rate, l.Period)
 	default:
-		return ""
+		return nil
 	}
 }
 
-func checkRate(rate uint64, period time.Duration) string {
+func checkRate(rate uint64, period time.Duration) error {
 	switch {
 	case rate == 0 || rate > MaxRate:
-		return fmt.Sprintf("invalid rate %d: must be between 1 and %d permits per period", rate, MaxRate)
+		return fmt.Errorf("invalid rate %d: must be between 1 and %d permits per period", rate, MaxRate)
 	case period < MinPeriod || period > MaxPeriod:
-		return fmt.Sprintf("invalid period %v: must be between %v and 10 years", period, MinPeriod)
+		return fmt.Errorf("invalid period %v: must be between %v and 10 years", period, MinPeriod)
 	default:
-		return ""
+		return nil
 	}
 }
 
-func checkHash(hash string) string { return checkText("hash", hash, HashTextBytes) }
+func checkHash(hash string) error { return checkText("hash", hash, HashTextBytes) }
 
-func (c *ResetLimiter) check() string {
+func (c *ResetLimiter) check() error {
 	if c.PeriodMs == 0 || c.PeriodMs > periodMsOf(MaxPeriod) {
-		return fmt.Sprintf("invalid period of %d ms: specify the limiter's period, between %v and 10 years", c.PeriodMs, MinPeriod)
+		return fmt.Errorf("invalid period of %d ms: specify the limiter's period, between %v and 10 years", c.PeriodMs, MinPeriod)
 	}
-	return firstOf(checkPath(c.Path), checkHash(c.Key), checkPrincipal(c.Principal))
+	return cmp.Or(checkPath(c.Path), checkHash(c.Key), checkPrincipal(c.Principal))
 }
 
 // demand is the working state for one limit in a request.

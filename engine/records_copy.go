@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+	"errors"
 	"iter"
 
 	"lockstep/api/routes"
@@ -65,9 +67,9 @@ func (v *CopiedValue) key() RecordKey { return RecordKey{v.Kind, v.Path, v.ID} }
 func (v *CopiedValue) hasRecord() bool { return v.Bucket != nil || v.Run != nil || v.Floor != "" }
 
 // checkRecord validates the fields of a keyed record.
-func (v *CopiedValue) checkRecord() string {
+func (v *CopiedValue) checkRecord() error {
 	want := CopiedValue{Kind: v.Kind, Path: v.Path, ID: v.ID, Principal: v.Principal}
-	what := checkText("record ID", v.ID, len(namedPrefix)+MaxRunIDBytes)
+	err := checkText("record ID", v.ID, len(namedPrefix)+MaxRunIDBytes)
 	switch {
 	case v.Kind == 0:
 		want = CopiedValue{Path: v.Path, Data: v.Data, Version: v.Version, Principal: v.Principal}
@@ -75,7 +77,7 @@ func (v *CopiedValue) checkRecord() string {
 		want.Bucket = v.Bucket
 		limit := RateLimit{Path: v.Path, Key: v.key().limiterID().Key, Period: v.Bucket.Period}
 		want.ID = limit.id().recordKey().ID
-		what = firstOf(checkHash(limit.Key), v.Bucket.check())
+		err = cmp.Or(checkHash(limit.Key), v.Bucket.check())
 	case v.Kind == RecordRun && v.Run != nil && v.key() == runKey(v.Run.Path, v.Run.ID):
 		want.Run = v.Run
 		want.NonceHash = v.NonceHash
@@ -83,14 +85,14 @@ func (v *CopiedValue) checkRecord() string {
 		if isScheduled(v.Run.ID) && isScheduled(v.Floor) {
 			want.Floor = v.Floor
 		}
-		what = firstOf(checkHash(v.NonceHash), v.Run.check())
+		err = cmp.Or(checkHash(v.NonceHash), v.Run.check())
 	case v.Kind == RecordFloor && v.ID == "" && isScheduled(v.Floor):
 		want.Floor = v.Floor
 	}
 	if *v != want || v.Kind > RecordFloor {
-		return "the fields of a copied record do not match its kind and ID"
+		return errors.New("the fields of a copied record do not match its kind and ID")
 	}
-	return what
+	return err
 }
 
 // checkCopiedRecords rejects a batch of copied records if storing them would exceed the cluster's limits.

@@ -103,7 +103,7 @@ func TestProp_BucketMatchesRationalArithmetic(t *testing.T) {
 		changed := b.withRate(rates.Draw(t, "new rate"), periods.Draw(t, "new period"))
 		added := new(big.Rat).Sub(exact(changed), exact(b))
 		require.True(t, added.Sign() >= 0 && added.Cmp(ratio(1, changed.Period)) < 0, "rounding added %v", added)
-		require.Empty(t, changed.check())
+		require.NoError(t, changed.check())
 		require.Equal(t, ratio(b.Rate, b.Period).Cmp(ratio(changed.Rate, changed.Period)) < 0, b.slowerThan(changed.Rate, changed.Period))
 	})
 }

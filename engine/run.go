@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -108,15 +110,15 @@ type RunChange struct {
 	Command uint32
 }
 
-func checkRun(principal, path, id string) string {
-	return firstOf(checkPrincipal(principal), checkPath(path), checkSome("run ID", id != ""), checkText("run ID", id, MaxRunIDBytes))
+func checkRun(principal, path, id string) error {
+	return cmp.Or(checkPrincipal(principal), checkPath(path), checkSome("run ID", id != ""), checkText("run ID", id, MaxRunIDBytes))
 }
 
-func (r *Run) check() string {
+func (r *Run) check() error {
 	if r.RetentionMs > uint64(MaxRetention.Milliseconds()) {
-		return fmt.Sprintf("invalid retention %d ms: must be at most 10 years, or 0 for no limit", r.RetentionMs)
+		return fmt.Errorf("invalid retention %d ms: must be at most 10 years, or 0 for no limit", r.RetentionMs)
 	}
-	return firstOf(
+	return cmp.Or(
 		checkRun(r.Principal, r.Path, r.ID), checkSome("token", r.Token > 0),
 		checkSome("state", r.State >= RunRunning && r.State <= RunUnfinished),
 		checkText("host", r.Host, MaxHostBytes), checkText("start time", r.StartTime, len(time.RFC3339Nano)),
@@ -130,27 +132,27 @@ func (c *StartRun) firstAttempt() Run {
 	}
 }
 
-func (c *StartRun) check() string {
+func (c *StartRun) check() error {
 	run := c.firstAttempt()
-	return firstOf(run.check(), checkHash(c.NonceHash))
+	return cmp.Or(run.check(), checkHash(c.NonceHash))
 }
 
-func (c *FinishRun) check() string {
+func (c *FinishRun) check() error {
 	if c.Outcome != RunSucceeded && c.Outcome != RunFailed {
-		return "the outcome must be RUN_STATE_SUCCEEDED or RUN_STATE_FAILED"
+		return errors.New("the outcome must be RUN_STATE_SUCCEEDED or RUN_STATE_FAILED")
 	}
-	return firstOf(checkRun(c.Principal, c.Path, c.ID), checkHash(c.NonceHash))
+	return cmp.Or(checkRun(c.Principal, c.Path, c.ID), checkHash(c.NonceHash))
 }
 
-func (c *DeleteRun) check() string {
+func (c *DeleteRun) check() error {
 	isSingleRun := !c.ClearFloor && !c.Prune
 	switch {
 	case c.ClearFloor && c.Prune:
-		return "prune the runs and clear the floor in separate requests"
+		return errors.New("prune the runs and clear the floor in separate requests")
 	case !isSingleRun && !isScheduled(c.ID):
-		return "to prune runs or clear a floor, the ID must be a timestamp"
+		return errors.New("to prune runs or clear a floor, the ID must be a timestamp")
 	}
-	return firstOf(checkRun(c.Principal, c.Path, c.ID), checkSome("token", c.Token > 0 || !isSingleRun))
+	return cmp.Or(checkRun(c.Principal, c.Path, c.ID), checkSome("token", c.Token > 0 || !isSingleRun))
 }
 
 func (r *keyedRecord) isRunning() bool { return r != nil && r.run != nil && r.run.State == RunRunning }

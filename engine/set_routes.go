@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+	"errors"
 	"slices"
 
 	"lockstep/api/routes"
@@ -68,37 +70,31 @@ func (*SetClusters) lock() (string, authz.Permissions) { return everything, auth
 func (*SetRoutes) lock() (string, authz.Permissions)   { return everything, authz.Admin }
 func (*Spread) lock() (string, authz.Permissions)      { return everything, authz.Admin }
 
-func textOf(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
+func checkNames(federation, cluster string) error {
+	return cmp.Or(routes.ValidateName("federation", federation), routes.ValidateName("cluster", cluster))
 }
 
-func checkNames(federation, cluster string) string {
-	return firstOf(textOf(routes.ValidateName("federation", federation)), textOf(routes.ValidateName("cluster", cluster)))
+func (c *RequireRoutes) check() error { return checkNames(c.Federation, c.Cluster) }
+
+func (c *InitRoutes) check() error {
+	return cmp.Or(c.checkHeader(), checkNames(c.Federation, c.Cluster))
 }
 
-func (c *RequireRoutes) check() string { return checkNames(c.Federation, c.Cluster) }
-
-func (c *InitRoutes) check() string {
-	return firstOf(c.checkHeader(), checkNames(c.Federation, c.Cluster))
+func (c *SetClusters) check() error {
+	return cmp.Or(c.checkHeader(), routes.ValidateName("federation", c.Federation), c.Clusters.Validate(),
+		c.ExpectedClusters.Validate())
 }
 
-func (c *SetClusters) check() string {
-	return firstOf(c.checkHeader(), textOf(routes.ValidateName("federation", c.Federation)), textOf(c.Clusters.Validate()),
-		textOf(c.ExpectedClusters.Validate()))
+func (c *SetRoutes) check() error {
+	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkSome("route", len(c.Table.Routes) > 0))
 }
 
-func (c *SetRoutes) check() string {
-	return firstOf(c.checkHeader(), textOf(c.Table.Validate()), checkSome("route", len(c.Table.Routes) > 0))
-}
-
-func (c *Spread) check() string {
+func (c *Spread) check() error {
 	if c.Path == keysNamespace {
-		return "Redis clients cannot be redirected by slot, so " + keysNamespace + " cannot be spread: move it as a whole"
+		//nolint:staticcheck // Redis is a proper noun
+		return errors.New("Redis clients cannot be redirected by slot, so " + keysNamespace + " cannot be spread: move it as a whole")
 	}
-	return firstOf(c.checkHeader(), textOf(c.slots().Validate()), checkPath(c.Path))
+	return cmp.Or(c.checkHeader(), c.slots().Validate(), checkPath(c.Path))
 }
 
 func (c *Spread) slots() routes.Range { return routes.Range{Prefix: c.Path, Slots: routes.Slots} }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 
 	"lockstep/api/lockpath"
@@ -31,16 +32,16 @@ type Source struct {
 	TraceContext string
 }
 
-func (s *Source) check() string {
+func (s *Source) check() error {
 	switch {
 	case s == nil:
-		return ""
+		return nil
 	case *s == Source{}:
-		return "the source is empty"
+		return errors.New("the source is empty")
 	case s.TraceContext != "" && len(s.TraceContext) != TraceContextBytes:
-		return fmt.Sprintf("invalid trace context length %d: must be %d bytes", len(s.TraceContext), TraceContextBytes)
+		return fmt.Errorf("invalid trace context length %d: must be %d bytes", len(s.TraceContext), TraceContextBytes)
 	}
-	return errorText(lockpath.ValidateLink(s.Link))
+	return lockpath.ValidateLink(s.Link)
 }
 
 // Bytes returns the combined length of Link and TraceContext, or 0 if s is nil.

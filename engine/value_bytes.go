@@ -1,19 +1,23 @@
 package engine
 
-import "fmt"
+import (
+	"cmp"
+	"errors"
+	"fmt"
+)
 
-func (c *SetValue) check() string {
+func (c *SetValue) check() error {
 	switch {
 	case len(c.Data) > MaxValueBytes:
-		return fmt.Sprintf("value is too large: %d bytes (maximum %d)", len(c.Data), MaxValueBytes)
+		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(c.Data), MaxValueBytes)
 	case c.Ephemeral && c.Token == 0:
-		return "an ephemeral value requires the grant's token"
+		return errors.New("an ephemeral value requires the grant's token")
 	case c.Ephemeral && c.Data == "":
-		return "an ephemeral value must not be empty"
+		return errors.New("an ephemeral value must not be empty")
 	case c.Version != 0 && !c.Checked:
-		return "a version was specified without enabling the version check"
+		return errors.New("a version was specified without enabling the version check")
 	}
-	return firstOf(c.checkHeader(), checkPath(c.Path))
+	return cmp.Or(c.checkHeader(), checkPath(c.Path))
 }
 
 // printedBytes is the length at which String truncates a value.

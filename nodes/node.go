@@ -170,7 +170,7 @@ func (n *Node) build() error {
 	}
 	n.server = serve.New(serve.Deps{
 		Identity: serve.Identity{Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Federation: cfg.Federation},
-		Limits:   cfg.Limits, Replica: n.replica, Tracker: n.tracker, Peers: n.peers, Members: n, Operators: n,
+		Replica:  n.replica, Tracker: n.tracker, Peers: n.peers, Members: n, Operators: n,
 		Clocks: deps.Clocks, Logger: deps.Logger, AddCounts: deps.Observer != nil, Stopped: n.lifetime.Done(),
 		RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,
 		DiskFree: deps.DiskFree, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrain: n.splitBrain,

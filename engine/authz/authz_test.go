@@ -55,7 +55,7 @@ func TestRules(t *testing.T) {
 }
 
 func TestInvalidACLsAreRejected(t *testing.T) {
-	name := func(string) string { return "" }
+	name := func(string) error { return nil }
 	many := make([]Rule, MaxEntries+1)
 	for want, rules := range map[string][]Rule{
 		"":                    {{"a", "/", Admin}, {"b", "/", Read}, {"a", "/x", Read}},
@@ -69,10 +69,10 @@ func TestInvalidACLsAreRejected(t *testing.T) {
 		"must be sorted":      {{"b", "/x", Read}, {"a", "/x", Acquire}},
 	} {
 		l := List{Rules: rules}
-		if got := l.Check(name); want == "" {
-			assert.Empty(t, got)
+		if err := l.Check(name); want == "" {
+			assert.NoError(t, err)
 		} else {
-			assert.Contains(t, got, want)
+			assert.ErrorContains(t, err, want)
 		}
 	}
 }

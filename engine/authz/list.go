@@ -2,6 +2,7 @@ package authz
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,13 +52,13 @@ func (l *List) Sort() {
 	slices.SortFunc(l.Revoked, Revoked.compare)
 }
 
-// After returns the result of applying change, or an error message. The rules and quotas in change
+// After returns the result of applying change. The rules and quotas in change
 // replace the existing ones, while revocations and password updates are applied incrementally.
-func (l *List) After(change *List) (after List, wrong string) {
+func (l *List) After(change *List) (after List, err error) {
 	after = List{Rules: change.Rules, Quotas: change.Quotas, Revoked: l.Revoked, Passwords: slices.Clone(l.Passwords)}
 	for i := range change.Passwords {
-		if wrong := after.changePassword(&change.Passwords[i]); wrong != "" {
-			return List{}, wrong
+		if err := after.changePassword(&change.Passwords[i]); err != nil {
+			return List{}, err
 		}
 	}
 	after.Revoke(change.Revoked...)
@@ -72,47 +73,46 @@ func Matches(pattern, principal string) bool {
 	return pattern == principal
 }
 
-// Check validates the list and returns an error message, or "" if it is valid. It calls checkName to
-// validate each principal name.
-func (l *List) Check(checkName func(string) string) string {
+// Check validates the list. It calls checkName to validate each principal name.
+func (l *List) Check(checkName func(string) error) error {
 	return cmp.Or(l.checkRules(checkName), l.checkQuotas(checkName), l.checkRevoked(checkName),
 		l.checkPasswords(checkName))
 }
 
-func (l *List) checkRules(checkName func(string) string) string {
+func (l *List) checkRules(checkName func(string) error) error {
 	if len(l.Rules) > MaxEntries {
-		return fmt.Sprintf("too many ACL rules (%d, maximum %d): use patterns for principals that have the same permissions",
+		return fmt.Errorf("too many ACL rules (%d, maximum %d): use patterns for principals that have the same permissions",
 			len(l.Rules), MaxEntries)
 	}
 	for i, r := range l.Rules {
-		if what := checkPattern(r.Principal, checkName); what != "" {
-			return what
+		if err := checkPattern(r.Principal, checkName); err != nil {
+			return err
 		}
 		if !r.Permissions.Valid() {
-			return fmt.Sprintf("the rule for %q on %q has no valid permission", r.Principal, r.Path)
+			return fmt.Errorf("the rule for %q on %q has no valid permission", r.Principal, r.Path)
 		}
 		if err := lockpath.ValidatePrefix(r.Path); err != nil {
-			return fmt.Sprintf("invalid rule for %q on %q: %v", r.Principal, r.Path, err)
+			return fmt.Errorf("invalid rule for %q on %q: %w", r.Principal, r.Path, err)
 		}
 		if i == 0 {
 			continue
 		}
 		switch c := l.Rules[i-1].compare(r); {
 		case c == 0:
-			return fmt.Sprintf("duplicate rules for %q on %s: combine them into one rule", r.Principal, r.Path)
+			return fmt.Errorf("duplicate rules for %q on %s: combine them into one rule", r.Principal, r.Path)
 		case c > 0:
-			return "rules must be sorted by path and principal"
+			return errors.New("rules must be sorted by path and principal")
 		}
 	}
-	return ""
+	return nil
 }
 
-func checkPattern(pattern string, checkName func(string) string) string {
+func checkPattern(pattern string, checkName func(string) error) error {
 	if pattern == "" {
-		return "principal must not be empty: use * to match all principals"
+		return errors.New("principal must not be empty: use * to match all principals")
 	}
 	if i := strings.IndexByte(pattern, '*'); i >= 0 && i < len(pattern)-1 {
-		return fmt.Sprintf("invalid principal %q: * is allowed only at the end", pattern)
+		return fmt.Errorf("invalid principal %q: * is allowed only at the end", pattern)
 	}
 	return checkName(pattern)
 }

@@ -2,6 +2,7 @@ package authz
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -84,39 +85,39 @@ func (p *Password) credential() Credential {
 	return Credential{Principal: p.Principal, Password: p.ID, Issued: p.Issued}
 }
 
-// changePassword applies an update in place. It returns an error message if the update is invalid.
-func (l *List) changePassword(c *Password) (wrong string) {
+// changePassword applies an update in place.
+func (l *List) changePassword(c *Password) error {
 	switch i, found := findPassword(l.Passwords, c.ID); {
 	case c.hashed():
 		return l.issuePassword(c)
 	case !found:
-		return fmt.Sprintf("password %s not found: run `lockstep passwords` to list password IDs", c.ID)
+		return fmt.Errorf("password %s not found: run `lockstep passwords` to list password IDs", c.ID)
 	case c.Revoke:
 		l.Revoke(Revoked{Principal: l.Passwords[i].Principal, Password: c.ID})
 	default:
 		l.Passwords[i].Expires, l.Passwords[i].Networks = c.Expires, c.Networks
 	}
-	return ""
+	return nil
 }
 
-func (l *List) issuePassword(p *Password) (wrong string) {
+func (l *List) issuePassword(p *Password) error {
 	i, found := findPassword(l.Passwords, p.ID)
 	by, revoked := l.Revokes(p.credential())
 	switch {
 	case revoked && by.Password != "":
-		return fmt.Sprintf("password %s is permanently revoked: generate a new one", p.ID)
+		return fmt.Errorf("password %s is permanently revoked: generate a new one", p.ID)
 	case revoked:
-		return fmt.Sprintf("password %s predates the revocation of %q: check your clock and generate a new one", p.ID, by.Principal)
+		return fmt.Errorf("password %s predates the revocation of %q: check your clock and generate a new one", p.ID, by.Principal)
 	case found && (l.Passwords[i].Hash != p.Hash || l.Passwords[i].Principal != p.Principal):
-		return fmt.Sprintf("password %s already exists with a different secret or principal: generate a password with a new ID", p.ID)
+		return fmt.Errorf("password %s already exists with a different secret or principal: generate a password with a new ID", p.ID)
 	case found:
 		l.Passwords[i].tighten(p)
 	case len(l.Passwords) >= MaxEntries:
-		return fmt.Sprintf("the limit of %d passwords has been reached: revoke expired or unused passwords", len(l.Passwords))
+		return fmt.Errorf("the limit of %d passwords has been reached: revoke expired or unused passwords", len(l.Passwords))
 	default:
 		l.Passwords = slices.Insert(l.Passwords, i, *p)
 	}
-	return ""
+	return nil
 }
 
 // tighten merges another copy of the same password into p, keeping the stricter value of each limit.
@@ -157,60 +158,60 @@ func (l *List) Settled() bool {
 	return !slices.ContainsFunc(l.Passwords, func(p Password) bool { return !p.hashed() })
 }
 
-func (l *List) checkPasswords(checkName func(string) string) string {
+func (l *List) checkPasswords(checkName func(string) error) error {
 	if len(l.Passwords) > MaxEntries {
-		return fmt.Sprintf("too many passwords: %d (maximum %d)", len(l.Passwords), MaxEntries)
+		return fmt.Errorf("too many passwords: %d (maximum %d)", len(l.Passwords), MaxEntries)
 	}
 	for i := range l.Passwords {
 		p := &l.Passwords[i]
-		if what := cmp.Or(checkName(p.Principal), checkPasswordID(p.ID), p.check(), p.checkLimits()); what != "" {
-			return what
+		if err := cmp.Or(checkName(p.Principal), checkPasswordID(p.ID), p.check(), p.checkLimits()); err != nil {
+			return err
 		}
 		if i > 0 && l.Passwords[i-1].ID >= p.ID {
-			return fmt.Sprintf("password %s is listed twice or out of order", p.ID)
+			return fmt.Errorf("password %s is listed twice or out of order", p.ID)
 		}
 	}
-	return ""
+	return nil
 }
 
-func checkPasswordID(id string) string {
+func checkPasswordID(id string) error {
 	if len(id) != idDigits || strings.Trim(id, "0123456789abcdef") != "" {
-		return fmt.Sprintf("invalid password ID: must be %d hexadecimal digits", idDigits) // omit id, which may be a secret
+		return fmt.Errorf("invalid password ID: must be %d hexadecimal digits", idDigits) // omit id, which may be a secret
 	}
-	return ""
+	return nil
 }
 
-func (p *Password) check() string {
+func (p *Password) check() error {
 	switch {
 	case len(p.Note) > MaxNoteBytes || !printable(p.Note):
-		return fmt.Sprintf("invalid password note: must be a single line of at most %d bytes", MaxNoteBytes)
+		return fmt.Errorf("invalid password note: must be a single line of at most %d bytes", MaxNoteBytes)
 	case !p.hashed() && p.Principal == "" && p.Note == "":
-		return ""
+		return nil
 	case !p.hashed() || p.Revoke:
-		return "a new password requires a 32-byte hash, and an update may set only the ID and limits"
+		return errors.New("a new password requires a 32-byte hash, and an update may set only the ID and limits")
 	case p.Principal == "" || strings.Contains(p.Principal, "*") || !printable(p.Principal):
-		return fmt.Sprintf("invalid principal %q: a password requires an exact name, not a pattern", p.Principal)
+		return fmt.Errorf("invalid principal %q: a password requires an exact name, not a pattern", p.Principal)
 	case strings.HasPrefix(p.Principal, nodes):
-		return fmt.Sprintf("%q is reserved for nodes, which only use certificates: choose another name", p.Principal)
+		return fmt.Errorf("%q is reserved for nodes, which only use certificates: choose another name", p.Principal)
 	}
-	return ""
+	return nil
 }
 
 func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-func (p *Password) checkLimits() string {
+func (p *Password) checkLimits() error {
 	if min(p.Issued, p.Expires) < 0 || max(p.Issued, p.Expires) > lastSecond {
-		return "password issue and expiry times must be between the years 1970 and 9999"
+		return errors.New("password issue and expiry times must be between the years 1970 and 9999")
 	}
 	if len(p.Networks) > MaxNetworks {
-		return fmt.Sprintf("too many networks for one password (%d, maximum %d): use wider CIDR ranges", len(p.Networks), MaxNetworks)
+		return fmt.Errorf("too many networks for one password (%d, maximum %d): use wider CIDR ranges", len(p.Networks), MaxNetworks)
 	}
 	for _, text := range p.Networks {
 		if network, err := netip.ParsePrefix(text); err != nil || network.Masked().String() != text || network.Addr().Is4In6() {
-			return fmt.Sprintf("invalid network %.64q: use CIDR notation without host bits, such as 10.0.0.0/8 or fd00::/8", text)
+			return fmt.Errorf("invalid network %.64q: use CIDR notation without host bits, such as 10.0.0.0/8 or fd00::/8", text)
 		}
 	}
-	return ""
+	return nil
 }

@@ -23,7 +23,7 @@ func TestPasswordNetworks(t *testing.T) {
 }
 
 func TestWrongPasswordsAreRejected(t *testing.T) {
-	fine := func(string) string { return "" }
+	fine := func(string) error { return nil }
 	for want, spoil := range map[string]func(*authz.Password){
 		"12 hexadecimal digits": func(p *authz.Password) { p.ID = "0123456x89ab" },
 		"32-byte hash":          func(p *authz.Password) { p.Hash[0] = 0 },
@@ -41,9 +41,9 @@ func TestWrongPasswordsAreRejected(t *testing.T) {
 			ID: "0123456789ab", Hash: [32]byte{1}, Principal: "ci", Note: strings.Repeat("x", authz.MaxNoteBytes),
 			Networks: slices.Repeat([]string{"10.0.0.0/8"}, authz.MaxNetworks),
 		}}}
-		assert.Empty(t, list.Check(fine))
+		assert.NoError(t, list.Check(fine))
 		spoil(&list.Passwords[0])
-		assert.Contains(t, list.Check(fine), want)
+		assert.ErrorContains(t, list.Check(fine), want)
 	}
 }
 
@@ -54,6 +54,6 @@ func TestPasswordsAreBounded(t *testing.T) {
 	}
 	full, _ := new(authz.List).After(&authz.List{Passwords: changes[1:]})
 	assert.Len(t, full.Passwords, authz.MaxEntries)
-	_, wrong := new(authz.List).After(&authz.List{Passwords: changes})
-	assert.Contains(t, wrong, "limit of 1024 passwords")
+	_, err := new(authz.List).After(&authz.List{Passwords: changes})
+	assert.ErrorContains(t, err, "limit of 1024 passwords")
 }

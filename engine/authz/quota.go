@@ -91,34 +91,34 @@ func compareBool(a, b bool) int {
 	}
 }
 
-func (l *List) checkQuotas(checkName func(string) string) string {
+func (l *List) checkQuotas(checkName func(string) error) error {
 	if len(l.Quotas) > MaxEntries {
-		return fmt.Sprintf("too many quotas (%d, maximum %d): use principal patterns", len(l.Quotas), MaxEntries)
+		return fmt.Errorf("too many quotas (%d, maximum %d): use principal patterns", len(l.Quotas), MaxEntries)
 	}
 	for i, q := range l.Quotas {
-		if what := q.check(checkName); what != "" {
-			return what
+		if err := q.check(checkName); err != nil {
+			return err
 		}
 		if q.Empty() {
-			return fmt.Sprintf("the quota for %q sets no limit", q.Principal+q.Namespace)
+			return fmt.Errorf("the quota for %q sets no limit", q.Principal+q.Namespace)
 		}
 		if i > 0 && l.Quotas[i-1].compare(q) >= 0 {
-			return fmt.Sprintf("the quota for %q is listed twice or out of order", q.Principal+q.Namespace)
+			return fmt.Errorf("the quota for %q is listed twice or out of order", q.Principal+q.Namespace)
 		}
 	}
-	return ""
+	return nil
 }
 
-func (q Quota) check(checkName func(string) string) string {
+func (q Quota) check(checkName func(string) error) error {
 	if q.Namespace == "" {
 		return checkPattern(q.Principal, checkName)
 	}
 	if q.Principal != "" || q != (Quota{Namespace: q.Namespace, Locks: q.Locks, Limiters: q.Limiters, Runs: q.Runs}) {
-		return fmt.Sprintf("the quota for namespace %s can only limit locks, limiters and runs: set other quotas on principals", q.Namespace)
+		return fmt.Errorf("the quota for namespace %s can only limit locks, limiters and runs: set other quotas on principals", q.Namespace)
 	}
 	if lockpath.ValidatePrefix(q.Namespace) != nil || lockpath.Namespace(q.Namespace) != q.Namespace {
-		return fmt.Sprintf("invalid quota namespace %q: use a top-level path such as /orders, or / for all namespaces",
+		return fmt.Errorf("invalid quota namespace %q: use a top-level path such as /orders, or / for all namespaces",
 			q.Namespace)
 	}
-	return ""
+	return nil
 }

@@ -43,7 +43,7 @@ func TestNamespacesHaveQuotas(t *testing.T) {
 }
 
 func TestInvalidQuotasAndRevocations(t *testing.T) {
-	fine := func(string) string { return "" }
+	fine := func(string) error { return nil }
 	for want, l := range map[string]List{
 		"": {Quotas: []Quota{{Principal: "*", Locks: 1}}, Revoked: []Revoked{
 			{Serial: "1f"}, {Principal: "a", Before: 1}, {Principal: "node/n1", Before: 1},
@@ -58,10 +58,10 @@ func TestInvalidQuotasAndRevocations(t *testing.T) {
 		"twice or out of order":           {Revoked: []Revoked{{Principal: "a", Before: 1}, {Principal: "a", Before: 2}}},
 		"maximum 1024":                    {Quotas: make([]Quota, MaxEntries+1)},
 	} {
-		if got := l.Check(fine); want == "" {
-			assert.Empty(t, got)
+		if err := l.Check(fine); want == "" {
+			assert.NoError(t, err)
 		} else {
-			assert.Contains(t, got, want)
+			assert.ErrorContains(t, err, want)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package authz
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -166,14 +167,14 @@ func (l *List) RevocationUsage() (ids, names int) {
 	return ids + len(l.Passwords), names
 }
 
-func (l *List) checkRevocationLimits() string {
+func (l *List) checkRevocationLimits() error {
 	switch ids, names := l.RevocationUsage(); {
 	case ids > MaxRevokedIDs:
-		return fmt.Sprintf("reached the limit of %d passwords and revoked serial numbers: use certificates and revoke by name", MaxRevokedIDs)
+		return fmt.Errorf("reached the limit of %d passwords and revoked serial numbers: use certificates and revoke by name", MaxRevokedIDs)
 	case names > MaxRevokedNames:
-		return fmt.Sprintf("reached the limit of %d revoked names: revoke a serial number, a listed pattern, * or node/*", MaxRevokedNames)
+		return fmt.Errorf("reached the limit of %d revoked names: revoke a serial number, a listed pattern, * or node/*", MaxRevokedNames)
 	}
-	return ""
+	return nil
 }
 
 // BareName removes surrounding whitespace and a prefix such as "dns:" or "CN=" from a name.
@@ -181,32 +182,32 @@ func BareName(name string) string {
 	return fieldPrefix.ReplaceAllString(strings.TrimSpace(name), "")
 }
 
-func (l *List) checkRevoked(checkName func(string) string) string {
+func (l *List) checkRevoked(checkName func(string) error) error {
 	for i, r := range l.Revoked {
-		if what := cmp.Or(checkName(r.Principal), r.check(checkName)); what != "" {
-			return what
+		if err := cmp.Or(checkName(r.Principal), r.check(checkName)); err != nil {
+			return err
 		}
 		if i > 0 && l.Revoked[i-1].compare(r) >= 0 {
-			return fmt.Sprintf("the revocation for %q is listed twice or out of order", r.Principal+r.Serial)
+			return fmt.Errorf("the revocation for %q is listed twice or out of order", r.Principal+r.Serial)
 		}
 	}
-	return ""
+	return nil
 }
 
 // check rejects a revocation that cannot match any credential.
-func (r Revoked) check(checkName func(string) string) string {
+func (r Revoked) check(checkName func(string) error) error {
 	switch {
 	case r.Serial != "" && r.Password == "" && r.Before == 0:
 		if !serialSyntax.MatchString(r.Serial) {
-			return fmt.Sprintf("invalid serial number %.64q: must be up to 40 lowercase hexadecimal digits without leading zeros", r.Serial)
+			return fmt.Errorf("invalid serial number %.64q: must be up to 40 lowercase hexadecimal digits without leading zeros", r.Serial)
 		}
-		return ""
+		return nil
 	case r.Serial == "" && r.Password != "" && r.Before == 0:
 		return checkPasswordID(r.Password)
 	case r.Serial != "" || r.Password != "" || r.Before <= 0:
-		return "a revocation needs exactly one of: a serial number, a password ID, or a principal with a time"
+		return errors.New("a revocation needs exactly one of: a serial number, a password ID, or a principal with a time")
 	case r.Principal != BareName(r.Principal):
-		return fmt.Sprintf("invalid principal %q: use the bare name %q", r.Principal, BareName(r.Principal))
+		return fmt.Errorf("invalid principal %q: use the bare name %q", r.Principal, BareName(r.Principal))
 	}
 	return checkPattern(r.Principal, checkName)
 }

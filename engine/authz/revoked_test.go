@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func anyName(string) string { return "" }
+func anyName(string) error { return nil }
 
 func TestRevocationMatching(t *testing.T) {
 	for _, c := range []struct {
@@ -40,7 +40,7 @@ func TestRevocationsThatCannotMatchAreRejected(t *testing.T) {
 		wrong = append(wrong, Revoked{Principal: name, Before: 1})
 	}
 	for _, r := range wrong {
-		assert.NotEmpty(t, (&List{Revoked: []Revoked{r}}).Check(anyName), "%+v", r)
+		assert.Error(t, (&List{Revoked: []Revoked{r}}).Check(anyName), "%+v", r)
 	}
 }
 
@@ -53,13 +53,13 @@ func TestRevocationsOnlyGrow(t *testing.T) {
 	for _, before := range []int64{7, 9, 8} {
 		list, _ = list.After(&List{Revoked: []Revoked{{Principal: "c*", Before: before}}})
 	}
-	require.Empty(t, list.Check(anyName))
+	require.NoError(t, list.Check(anyName))
 	require.Equal(t, []Revoked{{Principal: "c*", Before: 9}, {Principal: "ci", Password: p.ID}}, list.Revoked[MaxEntries:])
 	require.Empty(t, list.Passwords)
 
 	p.Principal, p.Issued = "other", 10
-	_, wrong := list.After(&List{Passwords: []Password{p}})
-	require.Contains(t, wrong, "permanently revoked")
+	_, err := list.After(&List{Passwords: []Password{p}})
+	require.ErrorContains(t, err, "permanently revoked")
 }
 
 func TestReissuingOnlyTightensLimits(t *testing.T) {

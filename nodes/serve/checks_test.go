@@ -189,7 +189,7 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 func wrong(f *lockstepv1.ClientFrame) error {
 	q, err := parsed(f, "someone")
 	if err == nil && q.command != nil {
-		if rejected := engine.Check(q.command, engine.DefaultLimits()); rejected != nil {
+		if rejected := engine.Check(q.command); rejected != nil {
 			return errors.New(rejected.Detail)
 		}
 	}

@@ -83,7 +83,6 @@ type PeerCaller interface {
 // Deps holds the dependencies of a Server. A field is required unless its comment allows nil.
 type Deps struct {
 	Identity Identity
-	Limits   engine.Limits
 	Replica  *replica.Replica
 	Tracker  *leadership.Tracker
 	Peers    Peers
@@ -125,7 +124,6 @@ type Deps struct {
 // Server handles client requests. It is safe for concurrent use.
 type Server struct {
 	id      Identity
-	limits  engine.Limits
 	ignored engine.IgnoredPaths
 	replica *replica.Replica
 	tracker *leadership.Tracker
@@ -205,7 +203,7 @@ var _ replica.Sink = (*Server)(nil)
 // anything. The caller must then call Start.
 func New(deps Deps) *Server {
 	s := &Server{
-		id: deps.Identity, limits: deps.Limits, replica: deps.Replica, tracker: deps.Tracker,
+		id: deps.Identity, replica: deps.Replica, tracker: deps.Tracker,
 		ignored: deps.AlertsIgnore,
 		peers:   deps.Peers, members: deps.Members, operators: deps.Operators,
 		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit, stopped: deps.Stopped,

@@ -73,7 +73,7 @@ func (w *world) corruptKeys(c *engine.ChangeKeys, k *engine.KeyChange) {
 // without a log entry.
 func dryRunAgrees(t *testing.T, where string, c *engine.ChangeKeys, e *engine.Engine, m *model.Service) {
 	t.Helper()
-	if engine.Check(c, engine.DefaultLimits()) != nil {
+	if engine.Check(c) != nil {
 		return
 	}
 	var want history.Result

@@ -147,10 +147,10 @@ func (p *Preview) Losses() (all []Loss) {
 // author is the operator making the change, and confirmed is the value of --yes.
 func Rejection(before, after admin.ACL, author string, confirmed bool) string {
 	next := List(after)
-	wrong := next.Check(func(string) string { return "" })
+	err := next.Check(func(string) error { return nil })
 	switch {
-	case wrong != "":
-		return wrong
+	case err != nil:
+		return err.Error()
 	case len(next.Rules) > 0 && !next.Governed():
 		return "no principal would have the admin permission on /, so the ACL could never be changed again"
 	case confirmed:

@@ -80,8 +80,8 @@ func (v Resolver) Resolve(r admin.RevokedCertificate) (all []admin.RevokedCertif
 	default:
 		all, known, err = v.resolveName(r)
 	}
-	if wrong := List(admin.ACL{Revoked: all}).Check(func(string) string { return "" }); wrong != "" {
-		return nil, false, fmt.Errorf("%w: %s", ErrRevocation, wrong)
+	if err := List(admin.ACL{Revoked: all}).Check(func(string) error { return nil }); err != nil {
+		return nil, false, fmt.Errorf("%w: %w", ErrRevocation, err)
 	}
 	return all, known, err
 }
