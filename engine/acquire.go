@@ -11,7 +11,9 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// acquire grants, queues or rejects a request.
+// acquire grants, queues or rejects a request. The request needs a slot in the queue of each requested
+// lock and, if hierarchy is on, of each ancestor. It is granted when no slot is blocked by a
+// conflicting grant, lock delay or earlier waiter.
 //
 // Each entry processes a limited number of deadlines, so some may have passed without being processed
 // yet. Until then, expired grants and lock delays continue to block requests, and timed-out waiters
@@ -20,7 +22,7 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 	if s.asks(c.Owner) {
 		return e.reject(ReasonAlreadyWaiting)
 	}
-	w := &e.newcomer
+	w := &e.buffers.request
 	*w = waiter{
 		session: s.id, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.Delay,
 		persistent: c.Persistent, priority: c.Priority, requested: c.appendRequested(w.requested[:0]), places: w.places, source: c.Source,
@@ -53,21 +55,24 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 		return rejection
 	}
 	w.key = e.keyOf(w, c.Wait)
-	at := e.blocked(s, w)
-	if at >= 0 {
+
+	slot, blocked := e.firstBlockedSlot(s, w)
+	if blocked {
+		// An owner does not conflict with itself. Count its own grants only now, because most requests
+		// are not blocked.
 		w.inside = e.insideOf(s, w)
 		if w.inside > 0 {
-			at = e.blocked(s, w)
+			slot, blocked = e.firstBlockedSlot(s, w)
 		}
 	}
-	if at >= 0 && c.Wait == NoWait {
+	if blocked && c.Wait == NoWait {
 		return e.held(w)
 	}
-	if rejection := e.checkCapacity(s, w, at >= 0 /* waits */); rejection != nil {
+	if rejection := e.checkCapacity(s, w, blocked); rejection != nil {
 		return rejection
 	}
-	if at >= 0 {
-		return e.wait(s, w, at, c.Wait)
+	if blocked {
+		return e.wait(s, w, slot, c.Wait)
 	}
 	return e.grantNow(s, w)
 }
@@ -204,7 +209,8 @@ func (e *Engine) holderBlockers(w *waiter) (first *Grant) {
 }
 
 // wait queues a blocked request and applies the namespace's deadlock scheme, which may reject it.
-func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
+// slot is the index of a blocked slot.
+func (e *Engine) wait(s *session, w *waiter, slot int, wait Waiting) Result {
 	scheme := e.rulesOf(w.path()).Scheme
 	if scheme == WaitDie && e.blockedByOlder(w) {
 		testprobe.Reached(testprobe.EngineLetAnElderGoFirst)
@@ -213,9 +219,11 @@ func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 		rejection.Age = w.age
 		return rejection
 	}
-	q := *w
+	q := *w // w is a reused buffer
 	q.requested, q.places = slices.Clone(w.requested), slices.Clone(w.places)
-	e.enqueue(s, &q, at, wait)
+	e.enqueue(s, &q, slot, wait)
+	// Preemption or deadlock detection may end the wait at once. The client then gets the outcome as
+	// its response.
 	if scheme == WoundWait && !e.wound(&q) {
 		return e.respondInstead(&q, nil)
 	}
@@ -233,7 +241,7 @@ func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 }
 
 // enqueue assigns a WaiterID to a request and adds it to the queues.
-func (e *Engine) enqueue(s *session, w *waiter, at int, wait Waiting) {
+func (e *Engine) enqueue(s *session, w *waiter, slot int, wait Waiting) {
 	e.lastWaiter++
 	w.id = e.lastWaiter
 	w.sinceTime = e.time
@@ -243,7 +251,7 @@ func (e *Engine) enqueue(s *session, w *waiter, at int, wait Waiting) {
 	}
 	w.since = e.emitWait(s, w, Event{Kind: EventQueued, Until: w.deadline})
 	e.queueAgain(s, w)
-	e.stick(w, at)
+	e.stick(w, slot)
 }
 
 // queueAgain adds a request to its queues and indexes. It does not record which lock is blocking the request.

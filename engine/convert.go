@@ -58,7 +58,7 @@ func (e *Engine) changeable(s *session, path string, owner OwnerID, token Token)
 
 // strengthen upgrades a grant, queuing the conversion if it cannot be granted immediately.
 func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
-	w := &e.newcomer
+	w := &e.buffers.request
 	*w = waiter{
 		session: s.id, owner: c.Owner, sequence: c.Sequence, convert: g.token, from: g.mode, age: g.age,
 		requested: append(w.requested[:0], LockRequest{Path: c.Path, Mode: c.Mode}), places: w.places[:0],
@@ -66,8 +66,8 @@ func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
 	w.places = e.places(w.places, w.requested)
 	w.inside = e.insideOf(s, w)
 	w.key = queue.Conversion(w.arrival(e.index, e.time, e.lastWaiter+1))
-	at := e.blocked(s, w)
-	if at < 0 {
+	slot, blocked := e.firstBlockedSlot(s, w)
+	if !blocked {
 		return e.swapNow(s, l, g.token, c.Mode)
 	}
 	if c.Wait == NoWait {
@@ -82,7 +82,7 @@ func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
 	if rejection := e.checkCapacity(s, w, true /* waits */); rejection != nil {
 		return rejection
 	}
-	return e.wait(s, w, at, c.Wait)
+	return e.wait(s, w, slot, c.Wait)
 }
 
 // present builds a Granted response from a grant's current state.
@@ -195,11 +195,12 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 	e.lastToken++
 	token := e.lastToken
 	places := e.places(make([]place, 0, 8), []LockRequest{{Path: l.path, Mode: m}})
+	locks, floor := e.reach(places)
 	ev := Event{
 		Kind: EventConverted, Path: l.path, Session: s.id, Owner: g.owner, Mode: m, Token: token,
-		Previous: g.token, Floor: e.reach(places), Count: g.count, Until: g.terms().until, Client: s.client, Source: g.terms().source,
+		Previous: g.token, Floor: floor, Count: g.count, Until: g.terms().until, Client: s.client, Source: g.terms().source,
 	}
-	e.announce(places, token)
+	announce(locks, places, token)
 	next := g.terms()
 	if next.first == 0 {
 		next.first = g.token

@@ -49,17 +49,12 @@ type Engine struct {
 	// stepsUsed is the number of search steps that each principal has used in this entry.
 	stepsUsed map[string]int
 	scratch   []byte
-	// These fields are scratch space. newcomer is the request being evaluated, and reached holds the
-	// lock records that it needs. dirty lists the modified locks that settle has not processed yet.
-	// movers lists the waiters that are now blocked on a different lock.
-	newcomer waiter
-	reached  []*lock
-	dirty    []string
-	movers   []mover
-	// changed lists the locks that settle has processed. ready holds the waiters that can be granted, in
-	// queue order. It may be incomplete, but always includes the first grantable waiter for each lock.
-	changed []string
+	// dirty lists the modified locks that settle has not processed yet.
+	dirty []string
+	// ready holds the waiters that can be granted, in queue order. It may be incomplete, but always
+	// includes the first grantable waiter for each lock.
 	ready   cow.Tree[queue.Key, *waiter]
+	buffers buffers
 	// visits is incremented for each traversal of the wait-for graph. Waiters are stamped with it, which
 	// avoids a separate visited set.
 	visits uint64
@@ -69,11 +64,20 @@ type Engine struct {
 	// Free lists of lock and lease records.
 	freeLocks  []*lock
 	freeLeases []*session
-	// leasing and compared are scratch buffers for AcquireLease.
-	leasing  Acquire
-	compared AcquireLease
 	// lastFound caches recent findLock results.
 	lastFound lookups
+}
+
+// buffers holds memory that is reused to avoid allocations. The function that fills a buffer passes it
+// on as an argument or result, so no function reads what another has left here.
+type buffers struct {
+	// request is the request being evaluated. It is copied if it has to wait.
+	request      waiter
+	leaseRequest Acquire
+	compared     AcquireLease
+	lockPath     []*lock
+	movers       []mover
+	settled      []string
 }
 
 // budgets holds the per-entry work limits. See SearchStepsPerEntry and MovesPerEntry.

@@ -13,8 +13,8 @@ import (
 // consecutive tokens in path order. s must be writable.
 func (e *Engine) give(s *session, w *waiter) Token {
 	if len(w.requested) == 1 {
-		floor := e.reach(w.places)
-		e.giveOne(s, w, &w.requested[0], w.places, floor)
+		locks, floor := e.reach(w.places)
+		e.giveOne(s, w, &w.requested[0], w.places, locks, floor)
 	} else {
 		e.giveSeveral(s, w)
 	}
@@ -35,34 +35,35 @@ func (e *Engine) giveSeveral(s *session, w *waiter) {
 	floors := make([]Token, len(w.requested))
 	places := make([]place, 0, len(w.places))
 	for i := range w.requested {
-		floors[i] = e.reach(e.places(places, w.requested[i:i+1]))
+		_, floors[i] = e.reach(e.places(places, w.requested[i:i+1]))
 	}
 	for i := range w.requested {
 		at := e.places(places, w.requested[i:i+1])
-		e.reach(at)
-		e.giveOne(s, w, &w.requested[i], at, floors[i])
+		locks, _ := e.reach(at)
+		e.giveOne(s, w, &w.requested[i], at, locks, floors[i])
 	}
 }
 
-// reach loads writable records for a lock and its ancestors, as listed in places, into e.reached.
-// Missing records are created. It returns the floor, which is the token of the most recent conflicting
+// reach returns writable records for a lock and its ancestors, as listed in places. Missing records are
+// created. The slice is valid until the next call. floor is the token of the most recent conflicting
 // grant on any of those locks.
-func (e *Engine) reach(places []place) Token {
-	e.reached = e.reached[:0]
-	floor := e.routeFloor(places[len(places)-1].path)
+func (e *Engine) reach(places []place) (locks []*lock, floor Token) {
+	locks = e.buffers.lockPath[:0]
+	floor = e.routeFloor(places[len(places)-1].path)
 	for _, p := range places {
 		l := e.lockAt(p.path)
 		floor = max(floor, l.floor(p.mode))
-		e.reached = append(e.reached, l)
+		locks = append(locks, l)
 	}
-	return floor
+	e.buffers.lockPath = locks
+	return locks, floor
 }
 
-// giveOne grants one lock with the next fencing token, using the records in e.reached.
-func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []place, floor Token) {
-	l := e.reached[len(e.reached)-1]
+// giveOne grants one lock with the next fencing token. locks holds the writable record for each place.
+func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []place, locks []*lock, floor Token) {
+	l := locks[len(locks)-1]
 	e.lastToken++
-	e.announce(places, e.lastToken)
+	announce(locks, places, e.lastToken)
 	g := grant{
 		session: s.id, owner: w.owner, mode: want.Mode, count: 1,
 		token: e.lastToken, floor: floor, sinceTime: e.time, age: w.age, persistent: w.persistent,
@@ -95,9 +96,9 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 	e.deferNestedChecks(s, w.owner)
 }
 
-// announce records a grant's mode and token on each lock in e.reached.
-func (e *Engine) announce(places []place, token Token) {
-	for i, l := range e.reached {
+// announce records a grant's mode and token on the lock and its ancestors.
+func announce(locks []*lock, places []place, token Token) {
+	for i, l := range locks {
 		l.granted.Add(places[i].mode)
 		l.last.set(places[i].mode, token)
 	}

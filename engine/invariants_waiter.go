@@ -10,7 +10,7 @@ import (
 // noWaiterForgotten checks that no grantable request is left waiting.
 func noWaiterForgotten(e *Engine, w *waiter) error {
 	s, found := cow.Get(&e.sessions, w.session)
-	if found && !w.parked && e.fit(s, w) && e.blocked(s, w) < 0 && cow.Len(&e.ready) == 0 {
+	if found && !w.parked && e.fit(s, w) && !e.isBlocked(s, w) && cow.Len(&e.ready) == 0 {
 		return violated("grantable request is still waiting")
 	}
 	return nil

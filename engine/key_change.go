@@ -64,7 +64,7 @@ func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
 }
 
 func (e *Engine) putKey(u *user, c *ChangeKeys, k *KeyChange) {
-	s, w := e.beginLease(u, c.client(), [32]byte{}, k.Hold, lease{request: c.fingerprint(), path: k.Path, data: k.Data}), &e.newcomer
+	s, w := e.beginLease(u, c.client(), [32]byte{}, k.Hold, lease{request: c.fingerprint(), path: k.Path, data: k.Data}), &e.buffers.request
 	*w = waiter{
 		session: s.id, owner: leaseOwner, hold: k.Hold, age: e.ageOf(s, leaseOwner),
 		requested: append(w.requested[:0], LockRequest{Path: k.Path, Mode: Exclusive}), places: w.places,

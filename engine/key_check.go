@@ -95,7 +95,7 @@ func (e *Engine) checkKeyAction(u *user, s *session, k *KeyChange) Result {
 
 // checkKeyCapacity checks new keys against limits and quotas, treating them as one multi-lock request.
 func (e *Engine) checkKeyCapacity(u *user, c *ChangeKeys) Result {
-	w, memory := &e.newcomer, receiptBytes
+	w, memory := &e.buffers.request, receiptBytes
 	*w = waiter{requested: w.requested[:0], places: w.places}
 	for i := range c.Keys {
 		if k := &c.Keys[i]; k.Action == KeyPut {

@@ -95,11 +95,12 @@ func checkBearer(secretHash [32]byte, principal string) error {
 // fingerprintOf hashes a request, ignoring the client description, wait and source because they may
 // change between retries.
 func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
-	e.compared = *c
-	e.compared.Label, e.compared.Host, e.compared.ClientKind = "", "", ""
-	e.compared.Wait = NoWait
-	e.compared.Source = nil
-	e.scratch = writer(e.scratch[:0]).body(&e.compared).data
+	compared := &e.buffers.compared
+	*compared = *c
+	compared.Label, compared.Host, compared.ClientKind = "", "", ""
+	compared.Wait = NoWait
+	compared.Source = nil
+	e.scratch = writer(e.scratch[:0]).body(compared).data
 	return fingerprint.Of(uint64(c.Kind()), e.scratch)
 }
 
@@ -111,15 +112,16 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if s, found := e.findLease(c.SecretHash); found {
 		return e.acquireAgain(s, c)
 	}
-	e.leasing = c.acquire()
-	if rejection := e.checkLeaseRoutes(c.Principal, &e.leasing); rejection != nil {
+	request := &e.buffers.leaseRequest
+	*request = c.acquire()
+	if rejection := e.checkLeaseRoutes(c.Principal, request); rejection != nil {
 		return rejection
 	}
 	u, rejection := e.userWithCapacity(c.Principal, leaseBytes)
 	if rejection != nil {
 		return rejection
 	}
-	s, request := e.beginLease(u, c.client(), c.SecretHash, c.Hold, lease{request: e.fingerprintOf(c), path: c.Path}), &e.leasing
+	s := e.beginLease(u, c.client(), c.SecretHash, c.Hold, lease{request: e.fingerprintOf(c), path: c.Path})
 	result := e.forbidden(s, request)
 	if result == nil {
 		result = e.checkLeaseValue(s, c)

@@ -305,9 +305,9 @@ func (e *Engine) restoreWaiter(data []byte, share uint64) error {
 func (e *Engine) restoreStuck() {
 	for _, w := range cow.All(&e.waiting) {
 		s, _ := cow.Get(&e.sessions, w.session)
-		at := e.blocked(s, w)
-		e.stick(w, max(0, at))
-		if at < 0 && !w.parked && e.fit(s, w) { // grantable, but the last entry ran out of budget
+		slot, blocked := e.firstBlockedSlot(s, w)
+		e.stick(w, slot)
+		if !blocked && !w.parked && e.fit(s, w) { // grantable, but the last entry ran out of budget
 			e.getReady(w)
 		}
 	}

@@ -228,7 +228,8 @@ func (e *Engine) requeue(moves int) {
 // reevaluated by settle.
 func (e *Engine) reexamine(w *waiter) {
 	s, _ := cow.Get(&e.sessions, w.session)
-	e.stick(w, max(0, e.blocked(s, w)))
+	slot, _ := e.firstBlockedSlot(s, w)
+	e.stick(w, slot)
 	for _, p := range w.places {
 		l, _ := e.findLock(p.path)
 		e.touch(l)

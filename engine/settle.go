@@ -31,7 +31,7 @@ func (e *Engine) settle() {
 	if len(e.dirty) == 0 && (cow.Len(&e.ready) == 0 || e.moves == 0) {
 		return
 	}
-	changed, granted := e.changed[:0], 0
+	changed, granted := e.buffers.settled[:0], 0
 	for {
 		for len(e.dirty) > 0 {
 			last := len(e.dirty) - 1
@@ -49,7 +49,7 @@ func (e *Engine) settle() {
 		}
 		cow.Delete(&e.ready, 0, k)
 		s, _ := cow.Get(&e.sessions, w.session)
-		if !e.fit(s, w) || e.blocked(s, w) >= 0 {
+		if !e.fit(s, w) || e.isBlocked(s, w) {
 			l, _ := e.findLock(w.stuck.path) // another waiter on this lock may now be grantable
 			e.touch(l)
 			continue
@@ -75,7 +75,7 @@ func (e *Engine) settle() {
 			e.collect(l)
 		}
 	}
-	e.changed = changed
+	e.buffers.settled = changed
 }
 
 // move charges the cost of granting or requeueing w to the entry's budget.
@@ -113,7 +113,7 @@ func (e *Engine) getReady(w *waiter) {
 // nextOf returns the first waiter that was blocked on l and can now be granted, or nil. Waiters that
 // are now blocked by another lock are moved to that lock's index.
 func (e *Engine) nextOf(l *lock) (best *waiter) {
-	e.movers = e.movers[:0]
+	movers := e.buffers.movers[:0]
 	for i := range l.line.stuck.lines {
 		line, front := &l.line.stuck.lines[i], true
 		if line.parked {
@@ -134,18 +134,19 @@ func (e *Engine) nextOf(l *lock) (best *waiter) {
 			if !e.admits(l, s, w, line.mode) {
 				break // the same blocker also blocks all requests behind it
 			}
-			at := e.blocked(s, w)
-			if at < 0 {
+			slot, blocked := e.firstBlockedSlot(s, w)
+			if !blocked {
 				best = w
 				break
 			}
-			e.movers = append(e.movers, mover{w, at})
+			movers = append(movers, mover{w, slot})
 		}
 	}
-	for _, m := range e.movers {
+	for _, m := range movers {
 		e.unstick(m.waiter)
 		e.stick(m.waiter, m.to)
 	}
+	e.buffers.movers = movers
 	return best
 }
 
@@ -193,18 +194,23 @@ func (e *Engine) fit(s *session, w *waiter) bool {
 	return true
 }
 
-// blocked returns the index in w.places of a lock that blocks w, or -1 if w can be granted. It checks
-// the requested lock before its ancestors because most conflicts occur there.
-func (e *Engine) blocked(s *session, w *waiter) int {
+// firstBlockedSlot returns the index in w.places of a lock that blocks w, or 0 and false if w can be
+// granted. It checks the requested lock before its ancestors because most conflicts occur there.
+func (e *Engine) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool) {
 	for i := len(w.places) - 1; i >= 0; i-- {
 		if l, found := e.findLock(w.places[i].path); found && !e.admits(l, s, w, w.places[i].mode) {
 			if i < len(w.places)-1 && l.line != nil && cow.Len(&l.line.lockDelays) > 0 {
 				testprobe.Reached(testprobe.EngineLockDelayAbove)
 			}
-			return i
+			return i, true
 		}
 	}
-	return -1
+	return 0, false
+}
+
+func (e *Engine) isBlocked(s *session, w *waiter) bool {
+	_, blocked := e.firstBlockedSlot(s, w)
+	return blocked
 }
 
 // admits reports whether w, in mode m, is compatible with the grants, lock delays and earlier waiters on l.
