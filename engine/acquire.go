@@ -228,11 +228,11 @@ func (e *Engine) wait(s *session, w *waiter, slot int, wait Waiting) Result {
 		return e.respondInstead(&q, nil)
 	}
 	if scheme.detects() {
-		links, sure := e.breakDeadlock(&q, searchInline)
+		result := e.breakDeadlock(&q, searchInline)
 		if _, waits := cow.Get(&e.waiting, q.id); !waits {
-			return e.respondInstead(&q, links)
+			return e.respondInstead(&q, result.deadlock.Links)
 		}
-		if !sure {
+		if !result.isConclusive {
 			e.deferCheck(s, &q)
 		}
 	}

@@ -50,18 +50,43 @@ const (
 // inlineSearches is the number of inline searches that fit into an entry's budget.
 const inlineSearches = 8
 
-// breakDeadlock checks whether w is deadlocked. If so, it rejects the youngest request whose removal
-// breaks every cycle through w, and returns one of those cycles starting with the victim.
-//
-// sure is false if the search ran out of steps without reaching a decision. The caller must then
-// recheck the request in a later entry.
-func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) {
+// searchResult is the outcome of a deadlock search from one request.
+type searchResult struct {
+	// isConclusive is false if the search ran out of steps without reaching a decision. The request
+	// must then be rechecked in a later entry.
+	isConclusive bool
+	// mayHaveDeadlock is set if some visited request can never be granted, or if the graph is too
+	// incomplete to rule that out.
+	mayHaveDeadlock bool
+	// victim is the request to reject, if any. deadlock has no links if the victim is rejected only
+	// because its graph is too large to search.
+	victim   *waiter
+	deadlock Deadlock
+}
+
+// breakDeadlock checks whether w is deadlocked, and rejects the victim if there is one.
+func (e *Engine) breakDeadlock(w *waiter, how search) searchResult {
+	result := e.findDeadlock(w, how, e.budgets.searchSteps)
+	if result.victim == nil {
+		return result
+	}
+	e.loseWait(result.victim, EndDeadlock)
+	if result.deadlock.Length > 0 {
+		result.deadlock.Position = e.position()
+		e.remember(result.deadlock)
+	}
+	e.settle()
+	return result
+}
+
+// findDeadlock checks whether w is deadlocked. If so, it returns the youngest request whose removal
+// breaks every cycle through w, and one of those cycles. budget is the number of steps for a full search.
+func (e *Engine) findDeadlock(w *waiter, how search, budget int) searchResult {
 	w, _ = cow.Get(&e.waiting, w.id) // reload w, since settle may have replaced it with a parked copy
-	budget := e.budgets.searchSteps
 	switch how {
 	case searchInline:
 		if e.limits.DeferSearches {
-			return nil, false
+			return searchResult{}
 		}
 		budget /= inlineSearches
 	case searchAfterRules:
@@ -73,37 +98,32 @@ func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) 
 	enough := e.searchSteps == budget && how != searchInline
 	if !e.awaited(w) {
 		e.searchSteps += rest
-		return nil, true
+		return searchResult{isConclusive: true}
 	}
 	g := e.graphOf(w)
 	whole := e.searchSteps > 0
 	e.searchSteps += rest
 	if !whole && !enough {
-		return nil, false
+		return searchResult{}
 	}
-	victim, broken := int32(0), Deadlock{Time: e.time}
+	result := searchResult{isConclusive: true, mayHaveDeadlock: true}
 	if whole {
-		g.serve()
+		result.mayHaveDeadlock = g.Resolve()
 	}
-	g.stuck = g.stuck || !whole
-	switch way := g.cycle(whole); {
-	case way != nil:
+	victim := int32(0)
+	switch cycle := g.ShortestCycle(whole); {
+	case cycle != nil:
 		if whole {
-			victim = g.victim(way)
+			victim = g.ChooseVictim(cycle, g.isYounger)
 		}
-		broken.Links, broken.Length = g.describe(way, victim)
-		broken.Labels = e.labelsOf(broken.Links)
+		links, length := g.describe(cycle, victim)
+		result.deadlock = Deadlock{Time: e.time, Links: links, Labels: e.labelsOf(links), Length: length}
 		testprobe.Reached(testprobe.EngineBrokeADeadlock)
 	case whole || how == searchAfterRules:
-		return nil, true
+		return result
 	}
-	e.loseWait(g.nodes[victim].waiter, EndDeadlock)
-	if broken.Length > 0 {
-		broken.Position = e.position()
-		e.remember(broken)
-	}
-	e.settle()
-	return broken.Links, true
+	result.victim = g.waiterByNode[victim]
+	return result
 }
 
 // awaited reports whether any request might be blocked by w, its owner or its outer owners. Most new
@@ -166,7 +186,7 @@ func (e *Engine) recheckWaiter(w *waiter) {
 	if _, waits := cow.Get(&e.waiting, w.id); !waits || !e.fit(s, w) || !e.rulesOf(w.path()).Scheme.detects() {
 		return
 	}
-	if _, sure := e.breakDeadlock(w, searchInline); !sure {
+	if !e.breakDeadlock(w, searchInline).isConclusive {
 		e.deferCheck(s, w)
 	}
 }

@@ -89,10 +89,10 @@ func noDeadlockStands(t require.TestingT, e *Engine) {
 		newest := true
 		e.searchSteps = SearchStepsPerEntry
 		g := e.graphOf(w)
-		g.serve()
-		cycle := g.cycle(true)
-		for _, k := range cycle {
-			other := g.nodes[g.edges[k].from].waiter
+		g.Resolve()
+		cycle := g.ShortestCycle(true /* isComplete */)
+		for _, edge := range cycle {
+			other := g.waiterByNode[edge.From]
 			newest = newest && (other == nil || other.id <= w.id)
 		}
 		require.True(t, len(cycle) == 0 || !newest, "waiter %d closed a cycle of %d that was not broken", w.id, len(cycle))

@@ -1,66 +1,31 @@
 package engine
 
 import (
+	"slices"
+
 	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
+	"lockstep/engine/waitfor"
 )
 
-// graph is the part of the wait-for graph that is reachable from one request.
+// graph builds the part of the wait-for graph that is reachable from one request.
 //
 // A queue of n requests would need about n^2/2 direct edges, so edges are shared. All requests blocked
 // by a lock's holders point to a single group node, and waiters form a chain in which each points to
 // the one before it. Most earlier waiters need no edge at all (see plainAhead).
 type graph struct {
 	*Engine
-	// nodes holds requests and groups. nodes[0] is the request being checked.
-	nodes []node
-	// edges holds the edges of all nodes. Index 0 is unused and means no edge.
-	edges []edge
-	pools []pool
+	waitfor.Graph
+	// waiterByNode holds the request that each node represents, or nil for a group.
+	waiterByNode []*waiter
 	// groups maps each group to its node index.
 	groups map[groupKey]int32
 	// lastPlain caches the results of plainBefore.
 	lastPlain map[groupKey]*waiter
-	// stuck is set if some request can never be granted, or if the graph is too incomplete to rule that out.
-	stuck bool
 	// found is a scratch buffer used by graph.unfinished.
 	found []*waiter
-}
-
-// node is a request or a group of requests.
-type node struct {
-	*waiter // nil for a group
-	// out and in are the first outgoing and the first incoming edge.
-	out, in int32
-	// blocks counts the node's unresolved dependencies, which are edges to stuck nodes and semaphores
-	// with too few permits.
-	blocks int32
-	// served is set if the node's requests can eventually be granted.
-	served bool
-	// seen is set once the search for a victim has visited this node.
-	seen bool
-	// pool is an index into graph.pools if this node represents a semaphore's holders, and 0 otherwise.
-	pool int32
-	// came is the edge through which the cycle search reached this node, or 0.
-	came int32
-	// at is the node's 1-based position in the cycle, or 0 if it is not in the cycle.
-	at int32
-}
-
-// edge points from a waiting node to the node that blocks it.
-type edge struct {
-	from, to int32
-	// nextOut and nextIn link the source's outgoing edges and the target's incoming edges.
-	nextOut, nextIn int32
-	// blocks is set if the waiting node cannot proceed until the target node does. It is false for
-	// semaphores, because other holders may release enough permits.
-	blocks bool
-	// token identifies the blocking grant, or is 0 if the target is an earlier waiter.
-	token Token
-	// permits is the number of permits that the target holds.
-	permits uint32
 }
 
 // groupKey identifies a group node, which represents one of the following:
@@ -74,28 +39,16 @@ type groupKey struct {
 	outer Outer
 }
 
-// pool tracks the semaphore permits held by owners that are themselves waiting.
-type pool struct {
-	taken int64
-	of    int64
-	// requested lists the requests waiting for this semaphore.
-	requested []permitRequest
-}
-
-type permitRequest struct {
-	node    int32
-	permits int64
-}
-
 // graphOf builds the wait-for graph for w. The graph is incomplete if the search budget runs out.
 func (e *Engine) graphOf(w *waiter) *graph {
 	g := &e.graph
-	clear(g.nodes) // otherwise the slice would keep deleted waiters alive
-	*g = graph{Engine: e, nodes: g.nodes[:0], edges: append(g.edges[:0], edge{}), pools: make([]pool, 1), found: g.found}
+	clear(g.waiterByNode) // otherwise the slice would keep deleted waiters alive
+	*g = graph{Engine: e, Graph: g.Graph, waiterByNode: g.waiterByNode[:0], found: g.found}
+	g.Reset()
 	e.visits++
 	g.request(w)
-	for i := 0; i < len(g.nodes) && e.searchSteps > 0; i++ {
-		if g.nodes[i].waiter != nil {
+	for i := 0; i < len(g.waiterByNode) && e.searchSteps > 0; i++ {
+		if g.waiterByNode[i] != nil {
 			g.follow(int32(i))
 		}
 	}
@@ -114,8 +67,8 @@ func (e *Engine) spendSteps(n int) bool {
 // request returns the node for w, creating it if necessary.
 func (g *graph) request(w *waiter) int32 {
 	if w.visit != g.visits {
-		w.visit, w.node = g.visits, int32(len(g.nodes))
-		g.nodes = append(g.nodes, node{waiter: w})
+		w.visit, w.node = g.visits, g.AddNode(true /* isRequest */)
+		g.waiterByNode = append(g.waiterByNode, w)
 	}
 	return w.node
 }
@@ -128,27 +81,19 @@ func (g *graph) group(of groupKey) (n int32, isNew bool) {
 	if g.groups == nil {
 		g.groups = make(map[groupKey]int32)
 	}
-	n = int32(len(g.nodes))
-	g.nodes, g.groups[of] = append(g.nodes, node{}), n
+	n = g.AddNode(false /* isRequest */)
+	g.waiterByNode, g.groups[of] = append(g.waiterByNode, nil), n
 	return n, true
 }
 
-func (g *graph) link(way edge) {
+func (g *graph) link(e waitfor.Edge) {
 	g.spendStep()
-	from := &g.nodes[way.from]
-	to := &g.nodes[way.to]
-	k := int32(len(g.edges))
-	way.nextOut, way.nextIn = from.out, to.in
-	from.out, to.in = k, k
-	if way.blocks {
-		from.blocks++
-	}
-	g.edges = append(g.edges, way)
+	g.AddEdge(e)
 }
 
 // follow adds a request's outgoing edges.
 func (g *graph) follow(i int32) {
-	w := g.nodes[i].waiter
+	w := g.waiterByNode[i]
 	s, _ := cow.Get(&g.sessions, w.session)
 	for _, p := range w.places {
 		if !g.spendStep() {
@@ -172,11 +117,11 @@ func (g *graph) follow(i int32) {
 			case own.Has(m): // an owner does not wait for itself
 				g.counting(l, m, func(to int32, has *grant) {
 					if !w.owns(has) {
-						g.link(edge{from: i, to: to, token: has.token, blocks: true})
+						g.link(waitfor.Edge{From: i, To: to, Token: uint64(has.token), Blocks: true})
 					}
 				})
 			default:
-				g.link(edge{from: i, to: g.holders(l, m), blocks: true})
+				g.link(waitfor.Edge{From: i, To: g.holders(l, m), Blocks: true})
 			}
 		}
 		g.linkAhead(i, s, l, p.mode)
@@ -190,11 +135,10 @@ func (g *graph) holders(l *lock, m Mode) int32 {
 		return n
 	}
 	if m == mode.Permit {
-		g.nodes[n].pool = int32(len(g.pools))
-		g.pools = append(g.pools, pool{of: int64(l.of)})
+		g.AddSemaphore(n, l.of)
 	}
 	g.counting(l, m, func(to int32, has *grant) {
-		g.link(edge{from: n, to: to, token: has.token, permits: has.terms().permits, blocks: m != mode.Permit})
+		g.link(waitfor.Edge{From: n, To: to, Token: uint64(has.token), Permits: has.terms().permits, Blocks: m != mode.Permit})
 	})
 	return n
 }
@@ -202,21 +146,19 @@ func (g *graph) holders(l *lock, m Mode) int32 {
 // linkPool adds the edges for a semaphore request. If the requester already holds permits, they belong
 // to an expired grant and are treated as available.
 func (g *graph) linkPool(i int32, s *session, l *lock) {
-	w, n := g.nodes[i].waiter, g.holders(l, mode.Permit)
-	want := permitRequest{node: i, permits: int64(w.wanted(l.path).Permits)}
+	w, n := g.waiterByNode[i], g.holders(l, mode.Permit)
+	permits := int64(w.wanted(l.path).Permits)
 	if has, held := l.ofOwner(s, w.owner); held && blockers(has) {
-		want.permits -= int64(has.terms().permits)
+		permits -= int64(has.terms().permits)
 		g.counting(l, mode.Permit, func(to int32, has *grant) {
 			if !w.owns(has) {
-				g.link(edge{from: i, to: to, token: has.token})
+				g.link(waitfor.Edge{From: i, To: to, Token: uint64(has.token)})
 			}
 		})
 	} else {
-		g.link(edge{from: i, to: n})
+		g.link(waitfor.Edge{From: i, To: n})
 	}
-	p := &g.pools[g.nodes[n].pool]
-	p.requested = append(p.requested, want)
-	g.nodes[i].blocks++
+	g.AddPermitRequest(i, n, permits)
 }
 
 // counting yields the grants that hold l in mode m, directly or as an intent, and whose owners are
@@ -321,16 +263,16 @@ func blockers(has *grant) bool {
 
 // linkAhead adds edges from a request to the conflicting waiters ahead of it on l.
 func (g *graph) linkAhead(i int32, s *session, l *lock, m Mode) {
-	w, first := g.nodes[i].waiter, g.nodes[0].waiter
+	w, first := g.waiterByNode[i], g.waiterByNode[0]
 	modes := g.blockersOf(l, s, w, m)
 	for as := range modes.All() {
 		if v, found := l.line.ranks.before(as, w.key); found {
-			g.link(edge{from: i, to: g.specialAhead(l, as, v), blocks: true})
+			g.link(waitfor.Edge{From: i, To: g.specialAhead(l, as, v), Blocks: true})
 		}
 		g.plainAhead(i, l, m, as)
 	}
 	if first.plainAt(l.path) && modes.Has(first.mode()) && first.key.Compare(w.key) < 0 {
-		g.link(edge{from: i, blocks: true})
+		g.link(waitfor.Edge{From: i, Blocks: true})
 	}
 }
 
@@ -343,13 +285,13 @@ func (g *graph) specialAhead(l *lock, m Mode, v *waiter) (last int32) {
 		if behind == 0 {
 			last = n
 		} else {
-			g.link(edge{from: behind, to: n, blocks: true})
+			g.link(waitfor.Edge{From: behind, To: n, Blocks: true})
 		}
 		if !isNew || !g.spendStep() {
 			break
 		}
 		if s, _ := cow.Get(&g.sessions, v.session); g.fit(s, v) {
-			g.link(edge{from: n, to: g.request(v), blocks: true})
+			g.link(waitfor.Edge{From: n, To: g.request(v), Blocks: true})
 		}
 		behind = n
 	}
@@ -366,12 +308,12 @@ func (g *graph) specialAhead(l *lock, m Mode, v *waiter) (last int32) {
 // waiter also blocks them. Using two ensures that neither is mistaken for a member of every cycle. For
 // semaphores, the largest requests are included as well.
 func (g *graph) plainAhead(i int32, l *lock, m, as Mode) {
-	w := g.nodes[i].waiter
+	w := g.waiterByNode[i]
 	covered := w.inside == 0 && queue.Blockers(as)&^queue.Blockers(m) == 0
 	more := 2
 	add := func(v *waiter) {
 		if s, _ := cow.Get(&g.sessions, v.session); g.fit(s, v) {
-			g.link(edge{from: i, to: g.request(v), blocks: true})
+			g.link(waitfor.Edge{From: i, To: g.request(v), Blocks: true})
 			more--
 		}
 	}
@@ -421,4 +363,25 @@ func (g *graph) plainBefore(l *lock, m Mode, key queue.Key) (plain *waiter) {
 		g.lastPlain[at] = plain
 	}
 	return plain
+}
+
+// describe converts a cycle to Links, starting with the victim.
+func (g *graph) describe(cycle []waitfor.Edge, victim int32) (links []Link, length uint32) {
+	first := slices.IndexFunc(cycle, func(e waitfor.Edge) bool { return e.From == victim })
+	for _, e := range slices.Concat(cycle[first:], cycle[:first]) {
+		if w := g.waiterByNode[e.From]; w != nil {
+			length++
+			if length <= MaxLinks {
+				links = append(links, Link{Session: w.session, Owner: w.owner, Path: w.path(), Mode: w.mode()})
+			}
+		}
+		if length <= MaxLinks { // keep the blocking grant's token, which only one edge per link carries
+			links[length-1].Token = max(links[length-1].Token, Token(e.Token))
+		}
+	}
+	return links, length
+}
+
+func (g *graph) isYounger(a, b int32) bool {
+	return g.waiterByNode[a].seniority().compare(g.waiterByNode[b].seniority()) > 0
 }

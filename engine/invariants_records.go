@@ -33,7 +33,7 @@ func (e *Engine) checkStoredRecord(r *keyedRecord) error {
 	switch {
 	case indexed != (r.expires != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunning()):
 		return errors.New("wrong expiry")
-	case r.key.Kind == RecordLimiter && (!indexed || r.updated > e.time || len(r.waiters) > MaxRateWaiters || r.bucket.check() != nil):
+	case r.key.Kind == RecordLimiter && (!indexed || r.updated > e.time || len(r.waiters) > MaxRateWaiters || checkBucket(r.bucket) != nil):
 		return errors.New("invalid limiter")
 	}
 	for i, w := range r.waiters {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lockstep/engine/cow"
+	"lockstep/engine/waitfor"
 )
 
 // Outer identifies an owner that a session is nested in, for example when one `lockstep lock` command
@@ -89,7 +90,7 @@ func (g *graph) unfinished(o Outer) (n int32, waits bool) {
 	}
 	n, _ = g.group(of)
 	for _, w := range g.found {
-		g.link(edge{from: n, to: g.request(w), blocks: true})
+		g.link(waitfor.Edge{From: n, To: g.request(w), Blocks: true})
 	}
 	return n, true
 }

@@ -200,12 +200,11 @@ func (e *Engine) examineOne(w *waiter, how search, since *uint64) (sure bool) {
 	if s, _ := cow.Get(&e.sessions, w.session); w.visit > *since || !e.rulesOf(w.path()).Scheme.detects() || !e.fit(s, w) {
 		return true
 	}
-	e.graph.stuck = false
-	_, sure = e.breakDeadlock(w, how)
-	if e.graph.stuck {
+	result := e.breakDeadlock(w, how)
+	if result.mayHaveDeadlock {
 		*since = e.visits
 	}
-	return sure
+	return result.isConclusive
 }
 
 func (e *Engine) pendingCheckSum(d pendingCheck, r round) uint64 {

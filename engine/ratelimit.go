@@ -12,6 +12,7 @@ import (
 
 	"lockstep/engine/authz"
 	"lockstep/engine/cow"
+	"lockstep/engine/tokenbucket"
 )
 
 // TakePermits atomically consumes permits from one or more rate limiters.
@@ -63,6 +64,9 @@ type ResetLimiter struct {
 	Key         string
 	PeriodMs    uint64
 }
+
+// Bucket is the token bucket of a rate limiter.
+type Bucket = tokenbucket.Bucket
 
 // limiter is the state of a rate limiter. If no record exists for a limiter, its bucket is full.
 type limiter struct {
@@ -143,11 +147,18 @@ func (l *RateLimit) check() error {
 		return fmt.Errorf("invalid burst %d: must be between 1 and %d", l.Burst, MaxRate)
 	case l.Cost == 0 || l.Cost > l.Burst:
 		return fmt.Errorf("invalid cost %d: must be between 1 and the burst (%d)", l.Cost, l.Burst)
-	case l.Burst > l.Rate && Bucket{Rate: l.Rate, Period: l.Period, Used: l.Burst}.refillTime() > MaxPeriod:
+	case l.Burst > l.Rate && Bucket{Rate: l.Rate, Period: l.Period, Used: l.Burst}.RefillTime() > MaxPeriod:
 		return fmt.Errorf("a burst of %d takes over 10 years to refill at %d per %v: lower the burst", l.Burst, l.Rate, l.Period)
 	default:
 		return nil
 	}
+}
+
+func checkBucket(b Bucket) error {
+	if b.Used > MaxRate || b.Fraction >= uint64(b.Period) {
+		return errors.New("the number of permits in use is out of range")
+	}
+	return checkRate(b.Rate, b.Period)
 }
 
 func checkRate(rate uint64, period time.Duration) error {
@@ -182,7 +193,7 @@ type demand struct {
 // available returns the number of permits left after reserving setAside.
 func (d *demand) available(setAside uint64) uint64 {
 	if d.record != nil {
-		setAside += d.record.bucket.inUse()
+		setAside += d.record.bucket.InUse()
 	}
 	return d.Burst - min(d.Burst, setAside)
 }
@@ -233,7 +244,7 @@ func (e *Engine) peek(demands []demand) Result {
 	var turn time.Duration
 	for _, d := range demands {
 		if d.record != nil {
-			turn = max(turn, d.record.bucket.timeFor(e.costAhead(d.record, 0 /* arrival */)+d.Cost, d.Burst))
+			turn = max(turn, d.record.bucket.WaitTime(e.costAhead(d.record, 0 /* arrival */)+d.Cost, d.Burst))
 		}
 	}
 	return e.decided(demands, RateDecision{Allowed: turn == 0, RetryAfter: turn})
@@ -251,7 +262,7 @@ func (e *Engine) allow(u *user, id requestID, demands []demand) Result {
 			d.record = &keyedRecord{key: d.id().recordKey(), principal: u.Principal, limiter: limiter{updated: e.time}}
 			e.insertRecord(d.record)
 		}
-		d.record.bucket = d.record.bucket.withRate(d.Rate, d.Period)
+		d.record.bucket = d.record.bucket.WithRate(d.Rate, d.Period)
 		d.record.bucket.Used += d.Cost
 	}
 	decision := e.decided(demands, RateDecision{Allowed: true})
@@ -300,10 +311,10 @@ func longestWait(demands []demand) (blocker *demand, longest time.Duration) {
 		if d.record == nil {
 			continue
 		}
-		if d.record.bucket.slowerThan(d.Rate, d.Period) {
-			d.record.bucket = d.record.bucket.withRate(d.Rate, d.Period)
+		if d.record.bucket.IsSlowerThan(d.Rate, d.Period) {
+			d.record.bucket = d.record.bucket.WithRate(d.Rate, d.Period)
 		}
-		if wait := d.record.bucket.timeFor(d.ahead+d.Cost, d.Burst); wait > longest {
+		if wait := d.record.bucket.WaitTime(d.ahead+d.Cost, d.Burst); wait > longest {
 			blocker, longest = d, wait
 		}
 	}
@@ -356,7 +367,7 @@ func (e *Engine) findLimiter(id LimiterID) *keyedRecord {
 // refreshLimiter makes a limiter writable, refills it and drops waiters that have stopped polling.
 func (e *Engine) refreshLimiter(r *keyedRecord) *keyedRecord {
 	r = e.touchRecord(r)
-	r.bucket = r.bucket.after(e.time.Sub(r.updated))
+	r.bucket = r.bucket.Refilled(e.time.Sub(r.updated))
 	r.updated = e.time
 	e.dropRateWaiters(r, func(w *rateWaiter) bool { return e.time.Sub(w.pollAt) >= PollGrace })
 	return r
@@ -368,7 +379,7 @@ func (e *Engine) refreshLimiter(r *keyedRecord) *keyedRecord {
 func (e *Engine) scheduleLimiter(r *keyedRecord) {
 	at := MaxLogTime
 	if len(r.waiters) == 0 {
-		at = expiryAfter(e.time, r.bucket.refillTime())
+		at = expiryAfter(e.time, r.bucket.RefillTime())
 	} else {
 		for i := range r.waiters {
 			at = min(at, r.waiters[i].pollAt)
@@ -383,7 +394,7 @@ func (e *Engine) scheduleLimiter(r *keyedRecord) {
 // expireLimiter deletes a limiter if it is full and has no waiters, and reschedules it otherwise.
 func (e *Engine) expireLimiter(r *keyedRecord) {
 	r = e.refreshLimiter(r)
-	if r.bucket.inUse() == 0 && len(r.waiters) == 0 {
+	if r.bucket.InUse() == 0 && len(r.waiters) == 0 {
 		e.deleteRecord(r)
 		return
 	}

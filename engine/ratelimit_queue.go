@@ -82,7 +82,7 @@ func (e *Engine) costAhead(r *keyedRecord, arrival uint64) (cost uint64) {
 	// The bucket is full but the first waiter is not due to poll yet, because the waiters ahead of it
 	// left early. Let new requests use the spare permits. Otherwise, no request would ever succeed if
 	// all callers time out before their next poll.
-	if arrival == 0 && r.bucket.inUse() == 0 && r.waiters[0].pollAt > e.time {
+	if arrival == 0 && r.bucket.InUse() == 0 && r.waiters[0].pollAt > e.time {
 		return 0
 	}
 	for i := 0; i < len(r.waiters) && (arrival == 0 || r.waiters[i].arrival < arrival); i++ {

@@ -49,7 +49,7 @@ func (r *keyedRecord) copyAt(now LogTime) CopiedValue {
 	v := CopiedValue{Kind: r.key.Kind, Path: r.key.Path, ID: r.key.ID, Principal: r.principal, Floor: r.floor}
 	switch r.key.Kind {
 	case RecordLimiter:
-		v.Bucket = new(r.bucket.after(now.Sub(r.updated)))
+		v.Bucket = new(r.bucket.Refilled(now.Sub(r.updated)))
 	case RecordRun:
 		v.Run = new(r.run.Run)
 		v.NonceHash = r.run.nonceHash
@@ -77,7 +77,7 @@ func (v *CopiedValue) checkRecord() error {
 		want.Bucket = v.Bucket
 		limit := RateLimit{Path: v.Path, Key: v.key().limiterID().Key, Period: v.Bucket.Period}
 		want.ID = limit.id().recordKey().ID
-		err = cmp.Or(checkHash(limit.Key), v.Bucket.check())
+		err = cmp.Or(checkHash(limit.Key), checkBucket(*v.Bucket))
 	case v.Kind == RecordRun && v.Run != nil && v.key() == runKey(v.Run.Path, v.Run.ID):
 		want.Run = v.Run
 		want.NonceHash = v.NonceHash
@@ -129,7 +129,7 @@ func (e *Engine) putCopiedRecord(v *CopiedValue) {
 	switch v.Kind {
 	case RecordLimiter:
 		r.limiter = limiter{bucket: *v.Bucket, updated: e.time}
-		r.expires = expiryAfter(e.time, r.bucket.refillTime())
+		r.expires = expiryAfter(e.time, r.bucket.RefillTime())
 	case RecordRun:
 		r.run = &attempt{Run: *v.Run, nonceHash: v.NonceHash}
 		if v.ExpiresIn != 0 {

@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"fmt"
-	"math/big"
 	"slices"
 	"testing"
 	"time"
@@ -75,37 +74,6 @@ func (w *world) recordOne(t *rapid.T) Command {
 		c.Limits = append(c.Limits, RateLimit{Path: "/c", Key: "k", Rate: 3, Period: time.Minute, Burst: 3, Cost: 2})
 	}
 	return c
-}
-
-func TestProp_BucketMatchesRationalArithmetic(t *testing.T) {
-	ratio := func(n uint64, d time.Duration) *big.Rat { return big.NewRat(int64(n), int64(d)) }
-	exact := func(b Bucket) *big.Rat { return new(big.Rat).Add(ratio(b.Used, 1), ratio(b.Fraction, b.Period)) }
-	rates := rapid.Uint64Range(1, MaxRate)
-	periods := rapid.Map(rapid.Int64Range(int64(MinPeriod), int64(MaxPeriod)), func(n int64) time.Duration { return time.Duration(n) })
-	rapid.Check(t, func(t *rapid.T) {
-		b := Bucket{Rate: rates.Draw(t, "rate"), Period: periods.Draw(t, "period"), Used: rates.Draw(t, "used") - 1}
-		b.Fraction = rapid.Uint64Range(0, uint64(b.Period)-1).Draw(t, "fraction")
-
-		elapsed := rapid.Uint64Range(0, uint64(MaxLogTime)).Draw(t, "elapsed")
-		want := new(big.Rat).Sub(exact(b), new(big.Rat).Mul(ratio(b.Rate, b.Period), ratio(elapsed, 1)))
-		if want.Sign() < 0 {
-			want.SetInt64(0)
-		}
-		require.Zero(t, want.Cmp(exact(b.after(time.Duration(elapsed)))))
-
-		burst := rates.Draw(t, "burst")
-		cost := rapid.Uint64Range(1, burst).Draw(t, "cost")
-		if wait := b.timeFor(cost, burst); wait > 0 && wait <= MaxPeriod {
-			require.LessOrEqual(t, b.after(wait).inUse()+cost, burst, "the wait suffices")
-			require.Greater(t, b.after(wait-1).inUse()+cost, burst, "no shorter wait does")
-		}
-
-		changed := b.withRate(rates.Draw(t, "new rate"), periods.Draw(t, "new period"))
-		added := new(big.Rat).Sub(exact(changed), exact(b))
-		require.True(t, added.Sign() >= 0 && added.Cmp(ratio(1, changed.Period)) < 0, "rounding added %v", added)
-		require.NoError(t, changed.check())
-		require.Equal(t, ratio(b.Rate, b.Period).Cmp(ratio(changed.Rate, changed.Period)) < 0, b.slowerThan(changed.Rate, changed.Period))
-	})
 }
 
 func TestLimitRateWaiters(t *testing.T) {

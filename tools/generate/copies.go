@@ -103,7 +103,7 @@ func (p *goPackage) copierOf(from, to types.Type) *copier {
 	return c
 }
 
-func typeName(t types.Type) string { return pointee(t).(*types.Named).Obj().Name() }
+func typeName(t types.Type) string { return types.Unalias(pointee(t)).(*types.Named).Obj().Name() }
 
 func isMessage(t types.Type) bool { return strings.HasPrefix(pointee(t).String(), api+".") }
 

@@ -44,7 +44,7 @@ func TestMistakesAreRejected(t *testing.T) {
 	testenv.Slow(t, "compiles programs")
 	dirs := []string{
 		"api/lockstep/v1", "client", "client/admin", "client/inspect", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/authz",
-		"api/routes", "nodes/protoconv",
+		"engine/tokenbucket", "api/routes", "nodes/protoconv",
 	}
 	for name, c := range map[string]struct{ file, old, new, want string }{
 		"field without a source":    {"client/info.go", "Member struct {", "Member struct {\nZone string", "no source for the field Zone"},

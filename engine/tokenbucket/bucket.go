@@ -1,7 +1,6 @@
-package engine
+package tokenbucket
 
 import (
-	"errors"
 	"math"
 	"math/bits"
 	"time"
@@ -17,8 +16,8 @@ type Bucket struct {
 	Used, Fraction uint64
 }
 
-// inUse returns the permits in use, rounded up.
-func (b Bucket) inUse() uint64 { return b.Used + min(b.Fraction, 1) }
+// InUse returns the permits in use, rounded up.
+func (b Bucket) InUse() uint64 { return b.Used + min(b.Fraction, 1) }
 
 // scaled returns the permits in use, multiplied by Period.
 func (b Bucket) scaled() (hi, lo uint64) {
@@ -27,8 +26,8 @@ func (b Bucket) scaled() (hi, lo uint64) {
 	return hi + carry, lo
 }
 
-// after returns the state of the bucket after refilling for duration d.
-func (b Bucket) after(d time.Duration) Bucket {
+// Refilled returns the state of the bucket after refilling for duration d.
+func (b Bucket) Refilled(d time.Duration) Bucket {
 	hi, lo := b.scaled()
 	refilledHi, refilledLo := bits.Mul64(b.Rate, uint64(d))
 	lo, borrow := bits.Sub64(lo, refilledLo, 0)
@@ -40,31 +39,31 @@ func (b Bucket) after(d time.Duration) Bucket {
 	return b
 }
 
-// refillTime returns the time until the bucket is full, rounded up.
-func (b Bucket) refillTime() time.Duration {
+// RefillTime returns the time until the bucket is full, rounded up.
+func (b Bucket) RefillTime() time.Duration {
 	hi, lo := b.scaled()
 	return time.Duration(divideUp(hi, lo, b.Rate))
 }
 
-// timeFor returns how long a bucket of size burst needs to supply the given number of permits.
-func (b Bucket) timeFor(permits, burst uint64) time.Duration {
-	if b.inUse()+permits <= burst {
+// WaitTime returns how long a bucket of size burst needs to supply the given number of permits.
+func (b Bucket) WaitTime(permits, burst uint64) time.Duration {
+	if b.InUse()+permits <= burst {
 		return 0
 	}
 	b.Used = b.Used + permits - burst
-	return b.refillTime()
+	return b.RefillTime()
 }
 
-// slowerThan reports whether the bucket's rate is lower than the given one.
-func (b Bucket) slowerThan(rate uint64, period time.Duration) bool {
+// IsSlowerThan reports whether the bucket's rate is lower than the given one.
+func (b Bucket) IsSlowerThan(rate uint64, period time.Duration) bool {
 	hi, lo := bits.Mul64(b.Rate, uint64(period))
 	otherHi, otherLo := bits.Mul64(rate, uint64(b.Period))
 	return hi < otherHi || hi == otherHi && lo < otherLo
 }
 
-// withRate returns a copy of the bucket with a new rate. The number of permits in use is preserved,
+// WithRate returns a copy of the bucket with a new rate. The number of permits in use is preserved,
 // rounded up to a multiple of 1/period.
-func (b Bucket) withRate(rate uint64, period time.Duration) Bucket {
+func (b Bucket) WithRate(rate uint64, period time.Duration) Bucket {
 	if b.Fraction != 0 && period != b.Period {
 		hi, lo := bits.Mul64(b.Fraction, uint64(period))
 		fraction := divideUp(hi, lo, uint64(b.Period))
@@ -85,11 +84,4 @@ func divideUp(hi, lo, by uint64) uint64 {
 		return math.MaxInt64
 	}
 	return quotient + min(remainder, 1)
-}
-
-func (b Bucket) check() error {
-	if b.Used > MaxRate || b.Fraction >= uint64(b.Period) {
-		return errors.New("the number of permits in use is out of range")
-	}
-	return checkRate(b.Rate, b.Period)
 }
