@@ -139,8 +139,8 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 	return &Done{Position: e.position()}
 }
 
-func (e *Engine) lockout(why string) *Rejected {
-	return &Rejected{Reason: ReasonLockout, Detail: why, Position: e.position()}
+func (es *entryState) lockout(why string) *Rejected {
+	return &Rejected{Reason: ReasonLockout, Detail: why, Position: es.position()}
 }
 
 // forbidden returns a rejection if the session's principal is not allowed to run c. Requests that only
@@ -195,13 +195,13 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 }
 
 // permissionDenied returns a rejection for a missing permission on path.
-func (e *Engine) permissionDenied(permission authz.Permissions, path string) Result {
-	return e.rejectWith(ReasonForbidden, Cause{Permission: permission, Path: path})
+func (es *entryState) permissionDenied(permission authz.Permissions, path string) Result {
+	return es.rejectWith(ReasonForbidden, Cause{Permission: permission, Path: path})
 }
 
 // weakens reports whether a conversion is a downgrade.
-func (e *Engine) weakens(s *session, c *Convert) bool {
-	l, found := e.findLock(c.Path)
+func (lr *lockReader) weakens(s *session, c *Convert) bool {
+	l, found := lr.findLock(c.Path)
 	if !found {
 		return false
 	}
@@ -211,8 +211,8 @@ func (e *Engine) weakens(s *session, c *Convert) bool {
 
 // mayWait reports whether a waiter's principal still has the acquire permission on every requested lock,
 // and has not been revoked since the waiter was queued.
-func (e *Engine) mayWait(s *session, w *waiter) bool {
-	of := e.permissionsOf(s) // also refreshes the cutoff
+func (st *state) mayWait(s *session, w *waiter) bool {
+	of := st.permissionsOf(s) // also refreshes the cutoff
 	if w.id <= s.user.waiterCutoff {
 		return false
 	}
@@ -248,7 +248,7 @@ func (e *Engine) review() {
 		next.review.next++
 		e.spend(1)
 		if s, _ := cow.Get(&e.sessions, w.session); s.state != SessionExpired && !e.mayWait(s, w) {
-			e.spend(movesPerEnd * e.movesOf(w))
+			e.spend(movesPerEnd * movesOf(w))
 			e.endWait(w, EndForbidden)
 		}
 	}

@@ -174,10 +174,10 @@ func (e *Engine) keyFor(w *waiter, a queue.Arrival) queue.Key {
 }
 
 // orderOf returns the rules and the policy that determine a request's queue position.
-func (e *Engine) orderOf(w *waiter) (*rules, Policy) {
-	r := e.rulesOf(w.requested[0].Path)
+func (st *state) orderOf(w *waiter) (*rules, Policy) {
+	r := st.rulesOf(w.requested[0].Path)
 	for i := range w.requested[1:] {
-		if e.rulesOf(w.requested[i+1].Path) != r {
+		if st.rulesOf(w.requested[i+1].Path) != r {
 			return r, FIFO
 		}
 	}
@@ -214,7 +214,7 @@ func (e *Engine) wait(s *session, w *waiter, slot int, wait Waiting) Result {
 	scheme := e.rulesOf(w.path()).Scheme
 	if scheme == WaitDie && e.blockedByOlder(w) {
 		testprobe.Reached(testprobe.EngineLetAnElderGoFirst)
-		e.keepAge(s, w.owner, w.age)
+		s.keepAge(w.owner, w.age)
 		rejection := e.reject(ReasonDied)
 		rejection.Age = w.age
 		return rejection
@@ -233,7 +233,7 @@ func (e *Engine) wait(s *session, w *waiter, slot int, wait Waiting) Result {
 			return e.respondInstead(&q, result.deadlock.Links)
 		}
 		if !result.isConclusive {
-			e.deferCheck(s, &q)
+			e.detector.deferCheck(s, &q)
 		}
 	}
 	l, _ := e.findLock(q.path())
@@ -256,8 +256,8 @@ func (e *Engine) enqueue(s *session, w *waiter, slot int, wait Waiting) {
 
 // queueAgain adds a request to its queues and indexes. It does not record which lock is blocking the request.
 func (e *Engine) queueAgain(s *session, w *waiter) {
-	e.scratch = appendWaiter(e.scratch[:0], w)
-	w.sum = fingerprint.Of(seedWaiter, e.scratch)
+	e.buffers.encoded = appendWaiter(e.buffers.encoded[:0], w)
+	w.sum = fingerprint.Of(seedWaiter, e.buffers.encoded)
 	e.digest.sum += w.sum
 	for _, p := range w.places {
 		l := e.lockAt(p.path)
@@ -298,7 +298,7 @@ func (e *Engine) indexWaiter(s *session, w *waiter) {
 	cow.Insert(&s.own.asked, e.generation, w.sequence, w)
 	s.countWaiter(w, 1)
 	if s.carries(w.owner) {
-		cow.Insert(&e.carriers, 0, w.id, w)
+		cow.Insert(&e.detector.carriers, 0, w.id, w)
 	}
 	for _, o := range s.outers() {
 		cow.Insert(&e.inner, e.generation, innerKey{o, w.id}, w)

@@ -76,13 +76,13 @@ func (e *Engine) ownEverything(s *session, table routes.Table) Result {
 	return e.putTable(s, everything, table)
 }
 
-func (e *Engine) hasData() bool {
-	for _, l := range cow.All(&e.locks) {
+func (st *state) hasData() bool {
+	for _, l := range cow.All(&st.locks) {
 		if l.used() {
 			return true
 		}
 	}
-	return cow.Len(&e.records) > 0
+	return cow.Len(&st.records) > 0
 }
 
 // RemovedDetail is the error message for requests that a removed cluster no longer serves.

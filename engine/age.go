@@ -26,7 +26,7 @@ func (e *Engine) ageOf(s *session, owner OwnerID) uint64 {
 
 // keepAge saves a deadlock victim's age. If the session already has AgesKept entries, the earliest is
 // evicted. s must be writable.
-func (e *Engine) keepAge(s *session, owner OwnerID, age uint64) {
+func (s *session) keepAge(owner OwnerID, age uint64) {
 	s.unshareClientState()
 	s.forgetAge(owner)
 	if len(s.ages) == AgesKept {
@@ -44,7 +44,7 @@ func (s *session) forgetAge(owner OwnerID) {
 }
 
 // anyOf returns an arbitrary grant held by owner. All of an owner's grants have the same age.
-func (e *Engine) anyOf(s *session, owner OwnerID) (*grant, bool) {
+func (lr *lockReader) anyOf(s *session, owner OwnerID) (*grant, bool) {
 	if s.grants == 0 {
 		return nil, false
 	}
@@ -52,7 +52,7 @@ func (e *Engine) anyOf(s *session, owner OwnerID) (*grant, bool) {
 		if k.owner != owner {
 			break
 		}
-		l, _ := e.findLock(k.path)
+		l, _ := lr.findLock(k.path)
 		return l.holders.get(token)
 	}
 	return nil, false

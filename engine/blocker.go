@@ -23,32 +23,32 @@ type blocker struct {
 // last. Lock delays are omitted because they have no owner and expire automatically.
 //
 // Each visited item costs one search step. Iteration stops when the entry's budget is spent.
-func (e *Engine) obstacles(w *waiter, yield func(blocker) bool) {
-	s, _ := cow.Get(&e.sessions, w.session)
+func (lr *lockReader) obstacles(w *waiter, yield func(blocker) bool) {
+	s, _ := cow.Get(&lr.sessions, w.session)
 	for _, p := range w.places {
-		l, found := e.findLock(p.path)
+		l, found := lr.findLock(p.path)
 		if !found {
 			continue
 		}
 		if w.inside > 0 {
-			if _, own := e.splitModes(l, s, w.owner); hasAlready(own, p.mode) {
+			if _, own := lr.splitModes(l, s, w.owner); hasAlready(own, p.mode) {
 				continue
 			}
 		}
-		if !e.holdersBlockers(l, w, p.mode, yield) || !e.aheadBlockers(l, w, e.blockersOf(l, s, w, p.mode), yield) {
+		if !lr.holdersBlockers(l, w, p.mode, yield) || !lr.aheadBlockers(l, w, lr.blockersOf(l, s, w, p.mode), yield) {
 			return
 		}
 	}
 	for i := range w.requested {
-		if !e.belowBlockers(w, &w.requested[i], yield) {
+		if !lr.belowBlockers(w, &w.requested[i], yield) {
 			return
 		}
 	}
 }
 
-func (e *Engine) holdersBlockers(l *lock, w *waiter, m Mode, yield func(blocker) bool) bool {
+func (lr *lockReader) holdersBlockers(l *lock, w *waiter, m Mode, yield func(blocker) bool) bool {
 	for g := range l.holders.all() {
-		if !e.spendStep() {
+		if !lr.spendStep() {
 			return false
 		}
 		own := g.session != 0 && g.session == w.session && g.owner == w.owner
@@ -64,18 +64,18 @@ func (e *Engine) holdersBlockers(l *lock, w *waiter, m Mode, yield func(blocker)
 }
 
 // blockersOf returns the modes of the earlier waiters that block w, which is queued in mode m.
-func (e *Engine) blockersOf(l *lock, s *session, w *waiter, m Mode) mode.Set {
+func (lr *lockReader) blockersOf(l *lock, s *session, w *waiter, m Mode) mode.Set {
 	ahead := queue.Blockers(m) & l.modesAhead(w.key)
 	if w.inside > 0 {
-		return e.notKeptOut(l.path, s, w.owner, ahead)
+		return lr.notKeptOut(l.path, s, w.owner, ahead)
 	}
 	return ahead
 }
 
-func (e *Engine) aheadBlockers(l *lock, w *waiter, modes mode.Set, yield func(blocker) bool) bool {
+func (lr *lockReader) aheadBlockers(l *lock, w *waiter, modes mode.Set, yield func(blocker) bool) bool {
 	for other := range modes.All() {
 		for ahead := range queue.InMode(&l.line.waiters, other, w.key) {
-			if !e.spendStep() || !yield(blocker{lock: l, ahead: ahead}) {
+			if !lr.spendStep() || !yield(blocker{lock: l, ahead: ahead}) {
 				return false
 			}
 		}
@@ -84,20 +84,20 @@ func (e *Engine) aheadBlockers(l *lock, w *waiter, modes mode.Set, yield func(bl
 }
 
 // belowBlockers yields the conflicting holders of a requested lock's descendants.
-func (e *Engine) belowBlockers(w *waiter, want *LockRequest, yield func(blocker) bool) bool {
-	if !e.rulesOf(want.Path).Hierarchy {
+func (lr *lockReader) belowBlockers(w *waiter, want *LockRequest, yield func(blocker) bool) bool {
+	if !lr.rulesOf(want.Path).Hierarchy {
 		return true
 	}
-	top, found := e.findLock(want.Path)
+	top, found := lr.findLock(want.Path)
 	announced := mode.Of(IntentShared, IntentExclusive)
 	if !found || !mode.Incompatible(want.Mode).HasAny(announced&top.granted.Set()) {
 		return true
 	}
-	for path, l := range cow.From(&e.locks, want.Path+"/") {
+	for path, l := range cow.From(&lr.locks, want.Path+"/") {
 		if !lockpath.Contains(want.Path, path) {
 			break
 		}
-		if !e.spendStep() {
+		if !lr.spendStep() {
 			return false
 		}
 		for g := range l.holders.all() {
@@ -134,10 +134,10 @@ func (o blocker) seniority() seniority {
 }
 
 // blockedByOlder reports whether w is blocked by an older owner that is allowed to preempt it.
-func (e *Engine) blockedByOlder(w *waiter) bool {
+func (lr *lockReader) blockedByOlder(w *waiter) bool {
 	met := false
-	e.obstacles(w, func(o blocker) bool {
-		met = o.seniority().compare(w.seniority()) < 0 && e.canPreempt(o.seniority().session, w.session, o.lock.path)
+	lr.obstacles(w, func(o blocker) bool {
+		met = o.seniority().compare(w.seniority()) < 0 && lr.canPreempt(o.seniority().session, w.session, o.lock.path)
 		return !met
 	})
 	return met

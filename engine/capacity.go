@@ -50,9 +50,9 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 }
 
 // missingIn returns the number of new lock records that w needs in a namespace.
-func (e *Engine) missingIn(w *waiter, namespace string) (n int) {
+func (lr *lockReader) missingIn(w *waiter, namespace string) (n int) {
 	missing := func(p place) {
-		if _, found := e.findLock(p.path); !found {
+		if _, found := lr.findLock(p.path); !found {
 			n++
 		}
 	}

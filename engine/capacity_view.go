@@ -79,7 +79,7 @@ func (v *CapacityView) measurePrincipals(r capacity.Report) {
 	}
 }
 
-// measureBudget reports usage for a cluster-wide limit that is shared among principals. See Engine.exceeded.
+// measureBudget reports usage for a cluster-wide limit that is shared among principals. See entryState.exceeded.
 func (v *CapacityView) measureBudget(r capacity.Report, l *capacity.Limit, used int, limit uint64, own func(*user) int) {
 	var top capacity.Top
 	var largestShare int64 // operators are exempt from fair-share limits

@@ -67,29 +67,29 @@ func (x codec) keyedRecord(r *keyedRecord) codec {
 	}
 }
 
-func (e *Engine) restoreKeyedRecords(s *snapshotReader, count uint64) (valid bool) {
+func (rs restorer) restoreKeyedRecords(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		r := new(keyedRecord)
 		if !reader(s.record(seedKeyed)).keyedRecord(r).done() {
 			return false
 		}
-		if last, _, some := cow.Max(&e.records); some && last.compare(r.key) >= 0 {
+		if last, _, some := cow.Max(&rs.records); some && last.compare(r.key) >= 0 {
 			return false
 		}
-		r.generation, r.sum = e.generation, s.share
-		e.digest.sum += r.sum
-		e.indexRecord(r)
+		r.generation, r.sum = rs.generation, s.share
+		rs.digest.sum += r.sum
+		rs.recordStore.indexRecord(r)
 	}
 	return true
 }
 
-func (e *Engine) restoreRateReceipts(s *snapshotReader, count uint64) (valid bool) {
+func (rs restorer) restoreRateReceipts(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		var r rateReceipt
-		if !reader(s.record(seedRateReceipt)).rateReceipt(&r).done() || e.rateReceiptOf(r.request) != nil {
+		if !reader(s.record(seedRateReceipt)).rateReceipt(&r).done() || rs.rateLimiter.rateReceiptOf(r.request) != nil {
 			return false
 		}
-		e.keepRateReceipt(r)
+		rs.rateLimiter.keepRateReceipt(r)
 	}
 	return true
 }

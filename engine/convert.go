@@ -31,7 +31,7 @@ func (e *Engine) convert(s *session, c *Convert) Result {
 	if g.mode == mode.Permit {
 		return e.reject(ReasonPermits)
 	}
-	if _, running := e.running[g.token]; running {
+	if _, running := e.recordStore.running[g.token]; running {
 		return e.reject(ReasonRunActive) // a run needs its exclusive grant until it ends
 	}
 	if mode.Covers(g.mode, c.Mode) {
@@ -99,7 +99,7 @@ func (e *Engine) present(l *lock, g *grant) Result {
 //
 // Under wound-wait, holders that w can preempt are ignored because their grants will be revoked. Once
 // the search budget is exhausted, they are reported as conflicts too.
-func (e *Engine) upgradeConflict(l *lock, g *grant, w *waiter) (first *grant) {
+func (lr *lockReader) upgradeConflict(l *lock, g *grant, w *waiter) (first *grant) {
 	id := WaiterID(0)
 	for from, to := range upgradeConflicts(g.mode, w.mode()) {
 		for v := range l.conversions(from, to) {
@@ -107,8 +107,8 @@ func (e *Engine) upgradeConflict(l *lock, g *grant, w *waiter) (first *grant) {
 				break
 			}
 			other, _ := l.holders.get(v.convert)
-			if !e.yields(w.seniority(), blocker{lock: l, grant: other}) || !e.spendSteps(stepsPerWound) ||
-				!e.canPreempt(w.session, other.session, l.path) {
+			if !lr.yields(w.seniority(), blocker{lock: l, grant: other}) || !lr.spendSteps(stepsPerWound) ||
+				!lr.canPreempt(w.session, other.session, l.path) {
 				first, id = other, v.id
 				break
 			}
@@ -119,8 +119,8 @@ func (e *Engine) upgradeConflict(l *lock, g *grant, w *waiter) (first *grant) {
 
 // queueConflict returns the first holder whose pending conversion is waiting for w's grant. Queuing w
 // behind it could close a cycle. It returns nil if there is none, or if deadlock detection is enabled.
-func (e *Engine) queueConflict(l *lock, w *waiter) (first *grant) {
-	if e.rulesOf(l.path).Scheme.detects() {
+func (st *state) queueConflict(l *lock, w *waiter) (first *grant) {
+	if st.rulesOf(l.path).Scheme.detects() {
 		return nil
 	}
 	id := WaiterID(0)
@@ -225,6 +225,6 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 	}
 	l.holders.add(e.generation, g)
 	e.indexGrant(s, l, &g)
-	e.deferNestedChecks(s, g.owner)
+	e.detector.deferNestedChecks(s, g.owner)
 	return token
 }

@@ -111,7 +111,7 @@ func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
 	e.federation = &next
 	for _, v := range c.Values {
 		if v.Kind != 0 {
-			e.putCopiedRecord(&v)
+			e.recordStore.putCopiedRecord(&v)
 			continue
 		}
 		l := e.lockAt(v.Path)
@@ -158,7 +158,7 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	case int(e.valueBytes)+bytes > int(e.limits.ValueBytes):
 		return e.exhausted(limitValues)
 	}
-	return e.checkCopiedRecords(c.Values)
+	return e.recordStore.checkCopiedRecords(c.Values)
 }
 
 // unreached returns the entries in marks that are still needed to reject stale copies. An entry is

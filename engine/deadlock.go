@@ -32,6 +32,21 @@ type Deadlock struct {
 	Length uint32
 }
 
+// deadlockDetector searches for deadlocks and schedules the searches that do not fit in an entry. It
+// only chooses victims. Engine.breakDeadlock rejects them.
+type deadlockDetector struct {
+	*lockReader
+	digest *digest
+	// carriers holds the waiters whose owners or outer owners may be holding locks.
+	carriers cow.Tree[WaiterID, *waiter]
+	// checkOrder holds the pending deadlock checks in processing order.
+	checkOrder cow.Tree[checkKey, struct{}]
+	// visits is incremented for each traversal of the wait-for graph. Waiters are stamped with it, which
+	// avoids a separate visited set.
+	visits uint64
+	graph  graph
+}
+
 // search selects the step budget for a deadlock search and the behavior when that budget is exhausted.
 type search uint8
 
@@ -66,7 +81,7 @@ type searchResult struct {
 
 // breakDeadlock checks whether w is deadlocked, and rejects the victim if there is one.
 func (e *Engine) breakDeadlock(w *waiter, how search) searchResult {
-	result := e.findDeadlock(w, how, e.budgets.searchSteps)
+	result := e.detector.findDeadlock(w, how, e.budgets.searchSteps)
 	if result.victim == nil {
 		return result
 	}
@@ -81,11 +96,11 @@ func (e *Engine) breakDeadlock(w *waiter, how search) searchResult {
 
 // findDeadlock checks whether w is deadlocked. If so, it returns the youngest request whose removal
 // breaks every cycle through w, and one of those cycles. budget is the number of steps for a full search.
-func (e *Engine) findDeadlock(w *waiter, how search, budget int) searchResult {
-	w, _ = cow.Get(&e.waiting, w.id) // reload w, since settle may have replaced it with a parked copy
+func (dd *deadlockDetector) findDeadlock(w *waiter, how search, budget int) searchResult {
+	w, _ = cow.Get(&dd.waiting, w.id) // reload w, since settle may have replaced it with a parked copy
 	switch how {
 	case searchInline:
-		if e.limits.DeferSearches {
+		if dd.limits.DeferSearches {
 			return searchResult{}
 		}
 		budget /= inlineSearches
@@ -93,16 +108,16 @@ func (e *Engine) findDeadlock(w *waiter, how search, budget int) searchResult {
 		budget /= 2 * inlineSearches
 	case searchFull:
 	}
-	rest := max(0, e.searchSteps-budget)
-	e.searchSteps -= rest
-	enough := e.searchSteps == budget && how != searchInline
-	if !e.awaited(w) {
-		e.searchSteps += rest
+	rest := max(0, dd.searchSteps-budget)
+	dd.searchSteps -= rest
+	enough := dd.searchSteps == budget && how != searchInline
+	if !dd.awaited(w) {
+		dd.searchSteps += rest
 		return searchResult{isConclusive: true}
 	}
-	g := e.graphOf(w)
-	whole := e.searchSteps > 0
-	e.searchSteps += rest
+	g := dd.graphOf(w)
+	whole := dd.searchSteps > 0
+	dd.searchSteps += rest
 	if !whole && !enough {
 		return searchResult{}
 	}
@@ -117,7 +132,7 @@ func (e *Engine) findDeadlock(w *waiter, how search, budget int) searchResult {
 			victim = g.ChooseVictim(cycle, g.isYounger)
 		}
 		links, length := g.describe(cycle, victim)
-		result.deadlock = Deadlock{Time: e.time, Links: links, Labels: e.labelsOf(links), Length: length}
+		result.deadlock = Deadlock{Time: dd.time, Links: links, Labels: dd.labelsOf(links), Length: length}
 		testprobe.Reached(testprobe.EngineBrokeADeadlock)
 	case whole || how == searchAfterRules:
 		return result
@@ -128,20 +143,20 @@ func (e *Engine) findDeadlock(w *waiter, how search, budget int) searchResult {
 
 // awaited reports whether any request might be blocked by w, its owner or its outer owners. Most new
 // waiters block no other request, so this check usually avoids a full search.
-func (e *Engine) awaited(w *waiter) bool {
+func (dd *deadlockDetector) awaited(w *waiter) bool {
 	for _, p := range w.places {
-		l, _ := e.findLock(p.path)
+		l, _ := dd.findLock(p.path)
 		if queue.Ahead(&l.line.waiters, w.key) != queue.Len(&l.line.waiters)-1 {
 			return true
 		}
 	}
-	s, _ := cow.Get(&e.sessions, w.session)
-	return e.awaitedFor(Outer{w.session, w.owner}) || slices.ContainsFunc(s.outers(), e.awaitedFor)
+	s, _ := cow.Get(&dd.sessions, w.session)
+	return dd.awaitedFor(Outer{w.session, w.owner}) || slices.ContainsFunc(s.outers(), dd.awaitedFor)
 }
 
 // awaitedFor reports whether any request might be blocked by one of o's grants.
-func (e *Engine) awaitedFor(o Outer) bool {
-	s, lives := cow.Get(&e.sessions, o.Session)
+func (dd *deadlockDetector) awaitedFor(o Outer) bool {
+	s, lives := cow.Get(&dd.sessions, o.Session)
 	if !lives {
 		return false
 	}
@@ -151,13 +166,13 @@ func (e *Engine) awaitedFor(o Outer) bool {
 			return false
 		}
 		grants++
-		if grants > maxGrantsExamined || !e.spendSteps(lockpath.Depth(k.path)) {
+		if grants > maxGrantsExamined || !dd.spendSteps(lockpath.Depth(k.path)) {
 			return true
 		}
-		l, _ := e.findLock(k.path)
+		l, _ := dd.findLock(k.path)
 		g, _ := l.holders.get(token)
-		for _, p := range e.places(make([]place, 0, 8), []LockRequest{{Path: k.path, Mode: g.mode}}) {
-			if l, _ := e.findLock(p.path); l.line != nil && queue.Modes(&l.line.waiters).HasAny(queue.Blockers(p.mode)) {
+		for _, p := range dd.places(make([]place, 0, 8), []LockRequest{{Path: k.path, Mode: g.mode}}) {
+			if l, _ := dd.findLock(p.path); l.line != nil && queue.Modes(&l.line.waiters).HasAny(queue.Blockers(p.mode)) {
 				return true
 			}
 		}
@@ -187,7 +202,7 @@ func (e *Engine) recheckWaiter(w *waiter) {
 		return
 	}
 	if !e.breakDeadlock(w, searchInline).isConclusive {
-		e.deferCheck(s, w)
+		e.detector.deferCheck(s, w)
 	}
 }
 
@@ -246,21 +261,21 @@ func (s *Deadlock) namespace() string {
 }
 
 // waitOf returns an owner's waiting request, or nil if it has none that can still be granted.
-func (e *Engine) waitOf(session SessionID, owner OwnerID) *waiter {
-	s, found := cow.Get(&e.sessions, session)
+func (lr *lockReader) waitOf(session SessionID, owner OwnerID) *waiter {
+	s, found := cow.Get(&lr.sessions, session)
 	if !found || s.waiters == 0 {
 		return nil
 	}
-	if w, asks := cow.Get(&s.own.asking, owner); asks && e.fit(s, w) {
+	if w, asks := cow.Get(&s.own.asking, owner); asks && lr.fit(s, w) {
 		return w
 	}
 	return nil
 }
 
-func (e *Engine) labelsOf(links []Link) []string {
+func (st *state) labelsOf(links []Link) []string {
 	labels := make([]string, len(links))
 	for i := range links {
-		s, _ := cow.Get(&e.sessions, links[i].Session)
+		s, _ := cow.Get(&st.sessions, links[i].Session)
 		labels[i] = s.client.Label
 	}
 	return labels

@@ -34,6 +34,8 @@ type digest struct {
 	sessions []*session
 	locks    []*lock
 	records  []*keyedRecord
+	// scratch is a reused buffer for encoding a record before hashing it.
+	scratch []byte
 }
 
 // session marks s as dirty. It must be called on the writable record before every modification.
@@ -82,15 +84,15 @@ func (d *digest) dropSession(s *session) { d.sessions[s.dirty-1] = nil }
 func (d *digest) dropLock(l *lock) { d.locks[l.dirty-1] = nil }
 
 // settle rehashes the dirty records if too many have accumulated.
-func (d *digest) settle(scratch *[]byte) {
+func (d *digest) settle() {
 	if len(d.sessions)+len(d.locks)+len(d.records) > unsettled {
-		d.add(scratch)
+		d.add()
 	}
 }
 
 // add rehashes the dirty records and clears the lists.
-func (d *digest) add(scratch *[]byte) {
-	buf := *scratch
+func (d *digest) add() {
+	buf := d.scratch
 	for _, s := range d.sessions {
 		if s == nil {
 			continue
@@ -119,7 +121,7 @@ func (d *digest) add(scratch *[]byte) {
 	clear(d.sessions)
 	clear(d.locks)
 	d.sessions, d.locks = d.sessions[:0], d.locks[:0]
-	*scratch = buf
+	d.scratch = buf
 }
 
 // lockFingerprint returns a lock's contribution to the digest. A lock may have many grants and lock
@@ -150,12 +152,12 @@ func (c *lockDelay) fingerprint() uint64 {
 // Digest returns a fingerprint of the entire state. Replicas at the same index have the same digest, including
 // after Restore. The cost is proportional to the number of records modified since the last call.
 func (e *Engine) Digest() uint64 {
-	e.digest.add(&e.scratch)
-	e.scratch = appendHeader(e.scratch[:0], &e.state)
-	sum := e.digest.sum + fingerprint.Of(seedHeader, e.scratch)
+	e.digest.add()
+	e.buffers.encoded = appendHeader(e.buffers.encoded[:0], &e.state)
+	sum := e.digest.sum + fingerprint.Of(seedHeader, e.buffers.encoded)
 	if e.acl != nil {
-		e.scratch = appendACL(e.scratch[:0], e.acl)
-		sum += fingerprint.Of(seedACL, e.scratch)
+		e.buffers.encoded = appendACL(e.buffers.encoded[:0], e.acl)
+		sum += fingerprint.Of(seedACL, e.buffers.encoded)
 	}
 	return sum
 }

@@ -21,7 +21,7 @@ func TestDigestDoesNotEncodeUnchangedHolders(t *testing.T) {
 	const holders = 2_000
 	e := sharedLocks(t, holders, "/a").e
 	e.Digest()
-	require.Less(t, cap(e.scratch), holders)
+	require.Less(t, max(cap(e.digest.scratch), cap(e.buffers.encoded)), holders)
 }
 
 func TestDigestDetectsDivergedLocks(t *testing.T) {

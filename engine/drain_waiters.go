@@ -25,18 +25,18 @@ func (st *state) isDraining(path string) bool {
 
 // nestedInDrain reports whether an owner or any of its outer owners has a grant in the draining range.
 // Only "/" and slot ranges require a scan, because their paths are not contiguous.
-func (e *Engine) nestedInDrain(id SessionID, owner OwnerID) bool {
-	if e.federation == nil || e.federation.drain.Number == 0 {
+func (st *state) nestedInDrain(id SessionID, owner OwnerID) bool {
+	if st.federation == nil || st.federation.drain.Number == 0 {
 		return false
 	}
-	s, _ := cow.Get(&e.sessions, id)
-	prefix, examined := e.federation.drain.Range.Prefix, 0
+	s, _ := cow.Get(&st.sessions, id)
+	prefix, examined := st.federation.drain.Range.Prefix, 0
 	for _, o := range append([]Outer{{id, owner}}, s.outers()...) {
-		holder, found := cow.Get(&e.sessions, o.Session)
+		holder, found := cow.Get(&st.sessions, o.Session)
 		if !found {
 			continue
 		}
-		if holder.holdsAny(o.Owner, prefix) && e.isDraining(prefix) {
+		if holder.holdsAny(o.Owner, prefix) && st.isDraining(prefix) {
 			return true
 		}
 		for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
@@ -44,7 +44,7 @@ func (e *Engine) nestedInDrain(id SessionID, owner OwnerID) bool {
 				if k.owner != o.Owner || k.intent != intent || !lockpath.Contains(prefix, k.path) || examined == maxDrainScan {
 					break
 				}
-				if e.isDraining(k.path) {
+				if st.isDraining(k.path) {
 					return true
 				}
 				examined++
@@ -54,25 +54,25 @@ func (e *Engine) nestedInDrain(id SessionID, owner OwnerID) bool {
 	return false
 }
 
-func (e *Engine) needsDrainingRange(w *waiter) bool {
-	return slices.ContainsFunc(w.requested, func(r LockRequest) bool { return e.isDraining(r.Path) })
+func (st *state) needsDrainingRange(w *waiter) bool {
+	return slices.ContainsFunc(w.requested, func(r LockRequest) bool { return st.isDraining(r.Path) })
 }
 
 // affectedByDrain reports whether w needs a lock in the draining range, or conflicts with another
 // waiter that does.
-func (e *Engine) affectedByDrain(w *waiter) bool {
-	if e.needsDrainingRange(w) {
+func (lr *lockReader) affectedByDrain(w *waiter) bool {
+	if lr.needsDrainingRange(w) {
 		return true
 	}
 	examined := 0
 	for _, p := range w.places {
-		l, found := e.findLock(p.path)
+		l, found := lr.findLock(p.path)
 		if !found || l.line == nil {
 			continue
 		}
 		for m := range queue.Blockers(p.mode).All() {
 			for other := range queue.InMode(&l.line.waiters, m, queue.Last) {
-				if e.needsDrainingRange(other) {
+				if lr.needsDrainingRange(other) {
 					return true
 				}
 				examined += len(other.requested)
@@ -86,14 +86,14 @@ func (e *Engine) affectedByDrain(w *waiter) bool {
 }
 
 // mustPark reports whether the drain forbids granting a waiter.
-func (e *Engine) mustPark(w *waiter) bool {
-	return e.needsDrainingRange(w) && w.convert == 0 && !e.nestedInDrain(w.session, w.owner)
+func (st *state) mustPark(w *waiter) bool {
+	return st.needsDrainingRange(w) && w.convert == 0 && !st.nestedInDrain(w.session, w.owner)
 }
 
 // hasMoved reports whether a waiter needs a lock that the cluster no longer serves. Conversions are
 // exempt because their grants remain in this cluster.
-func (e *Engine) hasMoved(w *waiter) bool {
-	return w.convert == 0 && slices.ContainsFunc(w.requested, func(r LockRequest) bool { return !e.Routes().Serves(r.Path) })
+func (st *state) hasMoved(w *waiter) bool {
+	return w.convert == 0 && slices.ContainsFunc(w.requested, func(r LockRequest) bool { return !st.Routes().Serves(r.Path) })
 }
 
 // park prevents w from being granted during a drain by replacing it with a copy that settle ignores.

@@ -54,7 +54,7 @@ func (e *Engine) fireDue() {
 		}
 		switch item.kind {
 		case dueWait:
-			e.spend(movesPerEnd * e.movesOf(item.waiter))
+			e.spend(movesPerEnd * movesOf(item.waiter))
 			e.endWait(item.waiter, EndWaitTimedOut)
 		case dueHold:
 			e.spend(lockpath.Depth(item.path))
@@ -87,7 +87,7 @@ func (e *Engine) NextDue() (LogTime, bool) {
 	if d := e.Draining(); d.Number != 0 && (!found || d.Until < due) {
 		due, found = d.Until, true
 	}
-	if next, _, some := cow.Min(&e.expiries); some && (!found || next.at < due) {
+	if next, _, some := cow.Min(&e.recordStore.expiries); some && (!found || next.at < due) {
 		due, found = next.at, true
 	}
 	if e.rateReceipts.Len() > 0 {
@@ -95,7 +95,7 @@ func (e *Engine) NextDue() (LogTime, bool) {
 			due, found = at, true
 		}
 	}
-	if !found && len(e.running) > 0 {
+	if !found && len(e.recordStore.running) > 0 {
 		// Report a deadline so that the leader keeps proposing ticks. Otherwise, after a leader change,
 		// the run's duration would not include the time since the last entry.
 		return MaxLogTime, true

@@ -49,7 +49,7 @@ func (e *Engine) free(s *session) {
 		testprobe.Reached(testprobe.EngineDiedWaiting)
 		e.freeable--
 		_, w, _ := cow.Min(&s.own.waits)
-		e.spend(movesPerEnd * e.movesOf(w))
+		e.spend(movesPerEnd * movesOf(w))
 		e.endWait(w, reason)
 	}
 	for s.grants > 0 && e.freeable > 0 && e.moves > 0 {

@@ -11,61 +11,38 @@ import (
 
 // Engine is the lock state machine. It is not safe for concurrent use, but its Views are.
 type Engine struct {
-	state
-	generation uint64
+	// The engine's own methods change locks and sessions. They build on these three layers.
+	lockReader
+	entryState
+	usageTracker
+
+	// Each of these parts owns its indexes, and cannot change locks or sessions.
+	recordStore  recordStore
+	rateLimiter  rateLimiter
+	runRecords   runRecords
+	receiptStore receiptStore
+	detector     deadlockDetector
+	digest       digest
 
 	// Indexes derived from the state. Restore rebuilds them, and views do not use them.
 	bySecret      map[[32]byte]SessionID
 	leaseBySecret map[[32]byte]SessionID
-	// receiptByHash maps a secret hash to the sequence number of its entry in the receipts queue.
-	receiptByHash map[[32]byte]uint64
-	users         map[string]*user
-	// memory is the total usage charged against Limits.Memory.
-	memory int
-	due    cow.Tree[dueKey, dueItem]
+	due           cow.Tree[dueKey, dueItem]
 	// ending holds the ended sessions that are still being cleaned up.
 	ending cow.Tree[SessionID, struct{}]
-	// carriers holds the waiters whose owners or outer owners may be holding locks.
-	carriers cow.Tree[WaiterID, *waiter]
-	// checkOrder holds the pending deadlock checks in processing order.
-	checkOrder cow.Tree[checkKey, struct{}]
-	// expiries indexes keyed records by expiry time. running indexes active runs by grant token.
-	expiries         cow.Tree[expiryKey, struct{}]
-	running          map[Token]RecordKey
-	rateReceiptIndex receiptIndex
+	// ready holds the waiters that can be granted, in queue order. It may be incomplete, but always
+	// includes the first grantable waiter for each lock.
+	ready cow.Tree[queue.Key, *waiter]
 
-	digest digest
+	// dirty lists the modified locks that settle has not processed yet.
+	dirty []string
+	// shrunk lists the leases that have lost a grant or waiter since endEmptyLeases last ran.
+	shrunk []SessionID
 
 	// budgets limits the work done per entry. Tests lower it.
 	budgets budgets
-	// These fields track the entry being applied. They hold its output so far, the index of the current
-	// command and the remaining work budgets.
-	events      []Event
-	runChanges  []RunChange
-	command     uint32
-	freeable    uint32
-	searchSteps int
-	moves       int
-	// stepsUsed is the number of search steps that each principal has used in this entry.
-	stepsUsed map[string]int
-	scratch   []byte
-	// dirty lists the modified locks that settle has not processed yet.
-	dirty []string
-	// ready holds the waiters that can be granted, in queue order. It may be incomplete, but always
-	// includes the first grantable waiter for each lock.
-	ready   cow.Tree[queue.Key, *waiter]
 	buffers buffers
-	// visits is incremented for each traversal of the wait-for graph. Waiters are stamped with it, which
-	// avoids a separate visited set.
-	visits uint64
-	graph  graph
-	// shrunk lists the leases that have lost a grant or waiter since endEmptyLeases last ran.
-	shrunk []SessionID
-	// Free lists of lock and lease records.
-	freeLocks  []*lock
-	freeLeases []*session
-	// lastFound caches recent findLock results.
-	lastFound lookups
+	pool    recordPool
 }
 
 // buffers holds memory that is reused to avoid allocations. The function that fills a buffer passes it
@@ -78,6 +55,7 @@ type buffers struct {
 	lockPath     []*lock
 	movers       []mover
 	settled      []string
+	encoded      []byte
 }
 
 // budgets holds the per-entry work limits. See SearchStepsPerEntry and MovesPerEntry.
@@ -92,23 +70,44 @@ func New(cfg Config) *Engine {
 }
 
 func newEngine(st state) *Engine {
-	return &Engine{
-		state:         st,
-		budgets:       budgets{searchSteps: SearchStepsPerEntry, moves: int(cmp.Or(st.limits.Moves, MovesPerEntry))},
-		generation:    1,
+	e := &Engine{
+		lockReader:   lockReader{state: st},
+		entryState:   entryState{stepsUsed: make(map[string]int)},
+		usageTracker: usageTracker{users: make(map[string]*user)},
+		recordStore:  recordStore{expiries: cow.New[expiryKey, struct{}](expiryKey.compare), running: make(map[Token]RecordKey)},
+		receiptStore: receiptStore{receiptByHash: make(map[[32]byte]uint64)},
+		detector: deadlockDetector{
+			carriers:   cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
+			checkOrder: cow.New[checkKey, struct{}](checkKey.compare),
+		},
 		bySecret:      make(map[[32]byte]SessionID),
 		leaseBySecret: make(map[[32]byte]SessionID),
-		receiptByHash: make(map[[32]byte]uint64),
-		users:         make(map[string]*user),
-		stepsUsed:     make(map[string]int),
 		due:           cow.New[dueKey, dueItem](dueKey.compare),
 		ending:        cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
 		ready:         cow.New[queue.Key, *waiter](queue.Key.Compare),
-		carriers:      cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
-		checkOrder:    cow.New[checkKey, struct{}](checkKey.compare),
-		expiries:      cow.New[expiryKey, struct{}](expiryKey.compare),
-		running:       make(map[Token]RecordKey),
+		budgets:       budgets{searchSteps: SearchStepsPerEntry, moves: int(cmp.Or(st.limits.Moves, MovesPerEntry))},
 	}
+	e.connectParts()
+	return e
+}
+
+// connectParts gives each part of the engine access to the parts that it depends on.
+func (e *Engine) connectParts() {
+	e.entryState.st = &e.state
+	deps := storeDeps{state: &e.state, entry: &e.entryState, usage: &e.usageTracker, digest: &e.digest}
+	e.recordStore.storeDeps = deps
+	e.receiptStore.storeDeps = deps
+	e.rateLimiter.recordStore = &e.recordStore
+	e.runRecords = runRecords{recordStore: &e.recordStore, reader: &e.lockReader}
+	e.detector.lockReader, e.detector.digest = &e.lockReader, &e.digest
+}
+
+// storeDeps holds what a store needs to keep records in the state, charge for them and build responses.
+type storeDeps struct {
+	*state
+	entry  *entryState
+	usage  *usageTracker
+	digest *digest
 }
 
 // Apply applies a committed entry. It first fires up to Limits.DuePerEntry deadlines and removes up to
@@ -127,21 +126,14 @@ func (e *Engine) Apply(entry Entry) Outcome {
 	}
 	before := e.time
 	e.time = max(e.time, entry.Time)
-	if cap(e.events) < len(entry.Commands)+1 || cap(e.events) > maxEventsKept {
-		e.events = make([]Event, 0, len(entry.Commands)+1)
-	}
-	e.events = e.events[:0]
-	e.runChanges = nil
-	e.freeable = e.limits.FreedPerEntry
+	e.entryState.reset(len(entry.Commands), e.budgets.moves)
 	e.searchSteps = e.budgets.searchSteps
-	e.moves = e.budgets.moves
-	clear(e.stepsUsed)
 
 	e.catchUp(before)
 	var results []Result
 	e.step(func() { results = e.executeAll(entry.Commands) })
 
-	e.digest.settle(&e.scratch)
+	e.digest.settle()
 	return Outcome{Results: results, Events: e.events, Runs: e.runChanges}
 }
 
@@ -158,8 +150,8 @@ func (e *Engine) catchUp(before LogTime) {
 	}
 	e.searchMore(before) // has a separate search budget
 	e.endEmptyLeases()
-	e.forgetReceipts()
-	e.forgetRateReceipts()
+	e.receiptStore.forgetReceipts()
+	e.rateLimiter.forgetRateReceipts()
 	e.expireRecords()
 }
 
@@ -181,10 +173,6 @@ func (e *Engine) executeAll(commands []Command) []Result {
 	return results
 }
 
-// maxEventsKept is the largest event buffer that is reused between entries. Only entries that end a
-// very large number of grants or waits need more.
-const maxEventsKept = 1024
-
 // NoteIndex advances the index past an entry that is not a batch, such as a Raft configuration.
 func (e *Engine) NoteIndex(index uint64) { e.index = max(e.index, index) }
 
@@ -197,20 +185,6 @@ func (e *Engine) execute(c Command) Result {
 		return e.decide(c)
 	}
 	return e.request(c)
-}
-
-// emit records an event and returns its position.
-func (e *Engine) emit(ev Event) Position {
-	ev.Position = Position{Index: e.index, N: uint32(len(e.events) + 1)}
-	ev.Time, ev.Command = e.time, e.command
-	e.events = append(e.events, ev)
-	return ev.Position
-}
-
-// position returns the position of the most recent event. A client receives all of its events up to a
-// response's position before it receives that response.
-func (e *Engine) position() Position {
-	return Position{Index: e.index, N: uint32(len(e.events))}
 }
 
 // bug panics on an internal inconsistency, since the state can no longer be trusted.

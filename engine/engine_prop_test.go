@@ -88,7 +88,7 @@ func noDeadlockStands(t require.TestingT, e *Engine) {
 		}
 		newest := true
 		e.searchSteps = SearchStepsPerEntry
-		g := e.graphOf(w)
+		g := e.detector.graphOf(w)
 		g.Resolve()
 		cycle := g.ShortestCycle(true /* isComplete */)
 		for _, edge := range cycle {
@@ -260,7 +260,7 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 				continue // the receipt only records that nothing changed
 			}
 			if c, is := entry.Commands[0].(*ChangeKeys); is {
-				if _, kept := e.receiptOf(c.SecretHash); !kept {
+				if _, kept := e.receiptStore.receiptOf(c.SecretHash); !kept {
 					continue // memory is full
 				}
 			}

@@ -44,30 +44,30 @@ type Blocker struct {
 
 // Explain returns up to limit waiters for a lock, in queue order, along with their blockers.
 func (st *state) Explain(path string, limit int) []Explained {
-	e := Engine{state: *st, searchSteps: SearchStepsPerEntry} // use a copy, since searching modifies the engine
-	return e.explainAll(path, limit)
+	lr := lockReader{state: *st, searchSteps: SearchStepsPerEntry}
+	return lr.explainAll(path, limit)
 }
 
-func (e *Engine) explainAll(path string, limit int) (all []Explained) {
-	l, found := cow.Get(&e.locks, path)
+func (lr *lockReader) explainAll(path string, limit int) (all []Explained) {
+	l, found := cow.Get(&lr.locks, path)
 	if !found || l.line == nil {
 		return nil
 	}
 	ahead := 0
 	for _, w := range queue.All(&l.line.waiters) {
-		if len(all) == limit || !e.spendStep() {
+		if len(all) == limit || !lr.spendStep() {
 			break
 		}
 		if w.wanted(path) != nil {
-			all = append(all, e.explain(w, path, ahead))
+			all = append(all, lr.explain(w, path, ahead))
 		}
 		ahead++
 	}
 	return all
 }
 
-func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
-	x := Explained{Waiter: queued.info(path, ahead), Moving: queued.parked || e.mustPark(queued)}
+func (lr *lockReader) explain(queued *waiter, path string, ahead int) Explained {
+	x := Explained{Waiter: queued.info(path, ahead), Moving: queued.parked || lr.mustPark(queued)}
 	tell := func(o Blocker) bool {
 		x.More = len(x.By) == MaxObstacles
 		if !x.More {
@@ -75,23 +75,23 @@ func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
 		}
 		return !x.More
 	}
-	s, _ := cow.Get(&e.sessions, queued.session)
-	w := e.detached(queued)
+	s, _ := cow.Get(&lr.sessions, queued.session)
+	w := lr.detached(queued)
 	for _, p := range w.places {
-		l, _ := cow.Get(&e.locks, p.path)
+		l, _ := cow.Get(&lr.locks, p.path)
 		if w.inside > 0 {
-			if _, own := e.splitModes(l, s, w.owner); hasAlready(own, p.mode) {
+			if _, own := lr.splitModes(l, s, w.owner); hasAlready(own, p.mode) {
 				continue
 			}
 		}
 		holder := func(o blocker) bool {
 			want := w.wanted(p.path)
-			return o.permit && l.taken+want.Permits <= want.Of || tell(e.holding(o, p.mode)) // not a blocker if enough permits are free
+			return o.permit && l.taken+want.Permits <= want.Of || tell(lr.holding(o, p.mode)) // not a blocker if enough permits are free
 		}
-		if !e.holdersBlockers(l, w, p.mode, holder) {
+		if !lr.holdersBlockers(l, w, p.mode, holder) {
 			return x
 		}
-		if first := firstAhead(l, w, e.blockersOf(l, s, w, p.mode)); first != nil {
+		if first := firstAhead(l, w, lr.blockersOf(l, s, w, p.mode)); first != nil {
 			info := first.info(l.path, queue.Ahead(&l.line.waiters, first.key))
 			if !tell(Blocker{Path: p.path, Mode: p.mode, Ahead: &info}) {
 				return x
@@ -99,41 +99,41 @@ func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
 		}
 	}
 	for i := range w.requested {
-		if !e.belowBlockers(w, &w.requested[i], func(o blocker) bool { return tell(e.holding(o, 0)) }) {
+		if !lr.belowBlockers(w, &w.requested[i], func(o blocker) bool { return tell(lr.holding(o, 0)) }) {
 			return x
 		}
 	}
-	e.lockDelaysBlockers(w, tell)
+	lr.lockDelaysBlockers(w, tell)
 	return x
 }
 
 // detached copies a waiter without the fields that the engine changes concurrently.
-func (e *Engine) detached(queued *waiter) *waiter {
-	s, _ := cow.Get(&e.sessions, queued.session)
+func (st *state) detached(queued *waiter) *waiter {
+	s, _ := cow.Get(&st.sessions, queued.session)
 	w := &waiter{
 		key: queued.key, session: queued.session, owner: queued.owner,
 		convert: queued.convert, requested: queued.requested, places: queued.places,
 	}
-	w.inside = e.insideOf(s, w)
+	w.inside = st.insideOf(s, w)
 	return w
 }
 
 // holding describes a holder that blocks a request.
-func (e *Engine) holding(o blocker, m Mode) Blocker {
+func (lr *lockReader) holding(o blocker, m Mode) Blocker {
 	holder := o.lock.listed(o.grant)
 	at := Blocker{Path: o.lock.path, Mode: m, Holder: &holder}
-	if s, lives := cow.Get(&e.sessions, holder.Session); lives {
-		at.WaitsFor, at.Nested = e.awaitedBy(s, holder.Owner)
+	if s, lives := cow.Get(&lr.sessions, holder.Session); lives {
+		at.WaitsFor, at.Nested = lr.awaitedBy(s, holder.Owner)
 	}
 	return at
 }
 
 // awaitedBy returns the path that an owner is waiting for, either directly or through a nested session.
-func (e *Engine) awaitedBy(s *session, owner OwnerID) (path string, nested bool) {
-	if w := e.waitOf(s.id, owner); w != nil {
+func (lr *lockReader) awaitedBy(s *session, owner OwnerID) (path string, nested bool) {
+	if w := lr.waitOf(s.id, owner); w != nil {
 		return w.path(), false
 	}
-	if w := e.nextInside(Outer{s.id, owner}, 0); w != nil && s.state != SessionExpired {
+	if w := lr.nextInside(Outer{s.id, owner}, 0); w != nil && s.state != SessionExpired {
 		return w.path(), true
 	}
 	return "", false
@@ -153,7 +153,7 @@ func firstAhead(l *lock, w *waiter, modes mode.Set) (first *waiter) {
 }
 
 // lockDelaysBlockers reports the lock delays that block w, including delays on ancestor and descendant locks.
-func (e *Engine) lockDelaysBlockers(w *waiter, tell func(Blocker) bool) {
+func (st *state) lockDelaysBlockers(w *waiter, tell func(Blocker) bool) {
 	at := func(l *lock, as Mode, wanted Mode, announced bool) bool {
 		if l.line == nil {
 			return true
@@ -171,17 +171,17 @@ func (e *Engine) lockDelaysBlockers(w *waiter, tell func(Blocker) bool) {
 		return true
 	}
 	for _, p := range w.places {
-		if l, found := cow.Get(&e.locks, p.path); found && !at(l, p.mode, p.mode, false) {
+		if l, found := cow.Get(&st.locks, p.path); found && !at(l, p.mode, p.mode, false) {
 			return
 		}
 	}
 	for i := range w.requested {
 		want := &w.requested[i]
-		if !e.rulesOf(want.Path).Hierarchy {
+		if !st.rulesOf(want.Path).Hierarchy {
 			continue
 		}
 		searchSteps := 0
-		for path, l := range cow.From(&e.locks, want.Path+"/") {
+		for path, l := range cow.From(&st.locks, want.Path+"/") {
 			searchSteps++
 			if searchSteps > maxLocksExamined || !lockpath.Contains(want.Path, path) || !at(l, 0, want.Mode, true) {
 				break

@@ -107,10 +107,10 @@ type use struct {
 
 // usesOf returns the paths that this cluster must own to execute c. Commands on existing grants need
 // none, because held locks never move. s is nil for sessionless commands.
-func (e *Engine) usesOf(s *session, c Command) (uses []use) {
+func (lr *lockReader) usesOf(s *session, c Command) (uses []use) {
 	switch c := c.(type) {
 	case *Acquire:
-		nested := s != nil && (s.holdsAny(c.Owner, c.Path) && len(c.And) == 0 || e.nestedInDrain(s.id, c.Owner))
+		nested := s != nil && (s.holdsAny(c.Owner, c.Path) && len(c.And) == 0 || lr.nestedInDrain(s.id, c.Owner))
 		for _, want := range c.appendRequested(nil) {
 			uses = append(uses, use{path: want.Path, isNew: !nested})
 		}
@@ -122,7 +122,7 @@ func (e *Engine) usesOf(s *session, c Command) (uses []use) {
 		}
 	case *Revoke:
 		// A restored cluster may have grants in other clusters' ranges. Allow those to be revoked.
-		if l, found := e.findLock(c.Path); !found || l.holders.len() == 0 {
+		if l, found := lr.findLock(c.Path); !found || l.holders.len() == 0 {
 			uses = append(uses, use{path: c.Path})
 		}
 	}
@@ -150,9 +150,9 @@ func (e *Engine) checkRoutes(s *session, c Command) Result {
 	return rejection
 }
 
-func (e *Engine) rejectUses(uses []use) *Rejected {
-	table, drain, first := e.federation.table, e.federation.drain, uses[0].path
-	if rejection := e.rejectForeign(first); rejection != nil {
+func (st *state) rejectUses(uses []use) *Rejected {
+	table, drain, first := st.federation.table, st.federation.drain, uses[0].path
+	if rejection := st.rejectForeign(first); rejection != nil {
 		return rejection // only the cluster that owns the first path can check the others
 	}
 	for _, u := range uses {
@@ -164,7 +164,7 @@ func (e *Engine) rejectUses(uses []use) *Rejected {
 		}
 	}
 	for _, u := range uses {
-		if (u.isNew || u.writes && !drain.Writable) && e.isDraining(u.path) {
+		if (u.isNew || u.writes && !drain.Writable) && st.isDraining(u.path) {
 			return routeRejection(ReasonMoving, Cause{}, movingHint)
 		}
 	}
@@ -215,8 +215,8 @@ func (f *federation) unconfirm(first Token) *federation {
 }
 
 // rejectRoutes returns a ReasonRoutes rejection with a formatted message.
-func (e *Engine) rejectRoutes(format string, args ...any) *Rejected {
-	return &Rejected{Reason: ReasonRoutes, Detail: fmt.Sprintf(format, args...), Position: e.position()}
+func (es *entryState) rejectRoutes(format string, args ...any) *Rejected {
+	return &Rejected{Reason: ReasonRoutes, Detail: fmt.Sprintf(format, args...), Position: es.position()}
 }
 
 // routesWellFormed checks that the table is valid, that no Route.Number or drain number exceeds the

@@ -93,7 +93,7 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 	l.holders.add(e.generation, g)
 	e.countLockIfNewlyUsed(l)
 	e.indexGrant(s, l, &g)
-	e.deferNestedChecks(s, w.owner)
+	e.detector.deferNestedChecks(s, w.owner)
 }
 
 // announce records a grant's mode and token on the lock and its ancestors.
@@ -155,7 +155,7 @@ func (e *Engine) dropGrant(s *session, l *lock, g *grant) (u *user) {
 	}
 	e.charge(u, -shareOf(l.path), -g.memory())
 	e.grants--
-	e.interruptRun(g.token)
+	e.runRecords.interruptRun(g.token)
 	if g.terms().until != 0 {
 		cow.Delete(&e.due, 0, dueKey{g.terms().until, g.since()})
 	}

@@ -16,7 +16,7 @@ import (
 // by a lock's holders point to a single group node, and waiters form a chain in which each points to
 // the one before it. Most earlier waiters need no edge at all (see plainAhead).
 type graph struct {
-	*Engine
+	*deadlockDetector
 	waitfor.Graph
 	// waiterByNode holds the request that each node represents, or nil for a group.
 	waiterByNode []*waiter
@@ -40,14 +40,14 @@ type groupKey struct {
 }
 
 // graphOf builds the wait-for graph for w. The graph is incomplete if the search budget runs out.
-func (e *Engine) graphOf(w *waiter) *graph {
-	g := &e.graph
+func (dd *deadlockDetector) graphOf(w *waiter) *graph {
+	g := &dd.graph
 	clear(g.waiterByNode) // otherwise the slice would keep deleted waiters alive
-	*g = graph{Engine: e, Graph: g.Graph, waiterByNode: g.waiterByNode[:0], found: g.found}
+	*g = graph{deadlockDetector: dd, Graph: g.Graph, waiterByNode: g.waiterByNode[:0], found: g.found}
 	g.Reset()
-	e.visits++
+	dd.visits++
 	g.request(w)
-	for i := 0; i < len(g.waiterByNode) && e.searchSteps > 0; i++ {
+	for i := 0; i < len(g.waiterByNode) && dd.searchSteps > 0; i++ {
 		if g.waiterByNode[i] != nil {
 			g.follow(int32(i))
 		}
@@ -56,12 +56,12 @@ func (e *Engine) graphOf(w *waiter) *graph {
 }
 
 // spendStep spends one search step of the entry's budget and reports whether any are left.
-func (e *Engine) spendStep() bool { return e.spendSteps(1) }
+func (lr *lockReader) spendStep() bool { return lr.spendSteps(1) }
 
 // spendSteps spends n search steps and reports whether any are left.
-func (e *Engine) spendSteps(n int) bool {
-	e.searchSteps = max(0, e.searchSteps-n)
-	return e.searchSteps > 0
+func (lr *lockReader) spendSteps(n int) bool {
+	lr.searchSteps = max(0, lr.searchSteps-n)
+	return lr.searchSteps > 0
 }
 
 // request returns the node for w, creating it if necessary.
@@ -198,7 +198,7 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 	}
 }
 
-// stepsPerCarrier is the cost of checking one waiter in Engine.carriers, relative to checking one holder.
+// stepsPerCarrier is the cost of checking one waiter in deadlockDetector.carriers, relative to checking one holder.
 const stepsPerCarrier = 4
 
 // carrying is equivalent to counting, but iterates over waiters that hold locks instead of over

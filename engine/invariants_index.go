@@ -52,10 +52,10 @@ func modesCounted(e *Engine) error {
 }
 
 // announcedModes counts, for each path, the intents of the grants and lock delays below it.
-func (e *Engine) announcedModes() map[string]mode.Counts {
+func (st *state) announcedModes() map[string]mode.Counts {
 	announced := map[string]mode.Counts{}
-	for path, l := range cow.All(&e.locks) {
-		if !e.rulesOf(path).Hierarchy {
+	for path, l := range cow.All(&st.locks) {
+		if !st.rulesOf(path).Hierarchy {
 			continue
 		}
 		for up := range lockpath.Ancestors(path) {
@@ -167,13 +167,13 @@ func digestIsTheSum(e *Engine) error {
 		sum += fingerprint.Of(seedPendingCheck, appendPendingCheck(buf[:0], d, r))
 	}
 	for _, r := range e.receipts.All() {
-		sum += e.receiptSum(r)
+		sum += e.receiptStore.receiptSum(r)
 	}
 	for _, r := range cow.All(&e.records) {
 		sum += fingerprint.Of(seedKeyed, writer(buf[:0]).keyedRecord(r).data)
 	}
 	for _, r := range e.rateReceipts.All() {
-		sum += e.rateReceiptSum(r)
+		sum += e.rateLimiter.rateReceiptSum(r)
 	}
 	if e.acl != nil {
 		sum += fingerprint.Of(seedACL, appendACL(buf[:0], e.acl))

@@ -51,13 +51,14 @@ func leasesWellFormed(e *Engine, s *session) error {
 func receiptsWellFormed(e *Engine) error {
 	before := LogTime(0)
 	for number, r := range e.receipts.All() {
-		if indexed, found := e.receiptByHash[r.hash]; !found || indexed != number || r.at < before || r.at > e.time || r.reason == 0 {
+		indexed, found := e.receiptStore.receiptByHash[r.hash]
+		if !found || indexed != number || r.at < before || r.at > e.time || r.reason == 0 {
 			return violated("receipt %d, indexed as %d, reason %d, time %d after %d, now %d", number, indexed, r.reason, r.at, before, e.time)
 		}
 		before = r.at
 	}
-	if len(e.receiptByHash) != e.receipts.Len() {
-		return violated("%d receipts, indexed %d", e.receipts.Len(), len(e.receiptByHash))
+	if len(e.receiptStore.receiptByHash) != e.receipts.Len() {
+		return violated("%d receipts, indexed %d", e.receipts.Len(), len(e.receiptStore.receiptByHash))
 	}
 	return nil
 }

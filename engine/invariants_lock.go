@@ -224,12 +224,12 @@ func locksOfTheLiving(e *Engine, l *lock) error {
 }
 
 // checkHolder validates a grant against its session, and returns the session if it has one.
-func (e *Engine) checkHolder(g *grant) (*session, error) {
-	s, found := cow.Get(&e.sessions, g.session)
+func (st *state) checkHolder(g *grant) (*session, error) {
+	s, found := cow.Get(&st.sessions, g.session)
 	switch t := g.terms(); {
 	case found != (g.session != 0):
 		return nil, violated("token %d: session %d", g.token, g.session)
-	case t.until != 0 && t.until < g.sinceTime || t.waiter > e.lastWaiter:
+	case t.until != 0 && t.until < g.sinceTime || t.waiter > st.lastWaiter:
 		return nil, violated("token %d: until %d, since %d, waiter %d", g.token, t.until, g.sinceTime, t.waiter)
 	case !found || s.lease == nil:
 	case g.owner != leaseOwner || g.count != 1 || g.persistent || (t.until == 0) != (s.ttl == 0):

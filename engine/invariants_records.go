@@ -11,7 +11,7 @@ import (
 func recordsWellFormed(e *Engine) error {
 	var expiring, waiters int
 	for key, r := range cow.All(&e.records) {
-		if err := e.checkStoredRecord(r); err != nil {
+		if err := e.recordStore.checkStoredRecord(r); err != nil {
 			return violated("%v: %w", key, err)
 		}
 		if r.expires != 0 {
@@ -19,8 +19,8 @@ func recordsWellFormed(e *Engine) error {
 		}
 		waiters += len(r.waiters)
 	}
-	if expiring != cow.Len(&e.expiries) || waiters != e.rateWaiters {
-		return violated("%d records expire, %d indexed; %d waiters, %d counted", expiring, cow.Len(&e.expiries), waiters, e.rateWaiters)
+	if indexed := cow.Len(&e.recordStore.expiries); expiring != indexed || waiters != e.rateWaiters {
+		return violated("%d records expire, %d indexed; %d waiters, %d counted", expiring, indexed, waiters, e.rateWaiters)
 	}
 	if limiters, runs := e.recordTotals(); uint64(limiters) > e.limits.Limiters() || uint64(runs) > e.limits.Runs() {
 		return violated("%d limiters, %d run records", limiters, runs)
@@ -28,20 +28,20 @@ func recordsWellFormed(e *Engine) error {
 	return nil
 }
 
-func (e *Engine) checkStoredRecord(r *keyedRecord) error {
-	_, indexed := cow.Get(&e.expiries, expiryKey{r.expires, r.key})
+func (rs *recordStore) checkStoredRecord(r *keyedRecord) error {
+	_, indexed := cow.Get(&rs.expiries, expiryKey{r.expires, r.key})
 	switch {
 	case indexed != (r.expires != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunning()):
 		return errors.New("wrong expiry")
-	case r.key.Kind == RecordLimiter && (!indexed || r.updated > e.time || len(r.waiters) > MaxRateWaiters || checkBucket(r.bucket) != nil):
+	case r.key.Kind == RecordLimiter && (!indexed || r.updated > rs.time || len(r.waiters) > MaxRateWaiters || checkBucket(r.bucket) != nil):
 		return errors.New("invalid limiter")
 	}
 	for i, w := range r.waiters {
-		if w.cost > MaxRate || w.arrival > e.lastArrival || i > 0 && w.arrival < r.waiters[i-1].arrival {
+		if w.cost > MaxRate || w.arrival > rs.lastArrival || i > 0 && w.arrival < r.waiters[i-1].arrival {
 			return errors.New("invalid queue")
 		}
 	}
-	v := r.copyAt(e.time)
+	v := r.copyAt(rs.time)
 	return cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), checkSome("content", v.hasRecord()), v.checkRecord())
 }
 
@@ -57,12 +57,12 @@ func runsHoldTheirLock(e *Engine) error {
 		if !found {
 			return violated("%v is running without a lock", key)
 		}
-		if g, held := l.holders.get(r.run.Token); !held || g.mode != Exclusive || e.running[g.token] != key {
+		if g, held := l.holders.get(r.run.Token); !held || g.mode != Exclusive || e.recordStore.running[g.token] != key {
 			return violated("%v is running without its own exclusive grant, token %d", key, r.run.Token)
 		}
 	}
-	if running != len(e.running) {
-		return violated("%d runs are running, %d indexed", running, len(e.running))
+	if running != len(e.recordStore.running) {
+		return violated("%d runs are running, %d indexed", running, len(e.recordStore.running))
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func runsHoldTheirLock(e *Engine) error {
 func rateReceiptsWellFormed(e *Engine) error {
 	var last LogTime
 	for number, r := range e.rateReceipts.All() {
-		if r.at < last || r.at > e.time || e.rateReceiptOf(r.request) != r {
+		if r.at < last || r.at > e.time || e.rateLimiter.rateReceiptOf(r.request) != r {
 			return violated("rate limit receipt %d from %d follows one from %d, or is not indexed", number, r.at, last)
 		}
 		last = r.at

@@ -73,13 +73,15 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	// keyed switches to the withRecords state and returns one of its records.
 	keyed := func(e *Engine, key RecordKey) *keyedRecord {
 		*e = *withRecords()
+		e.connectParts()
 		r, _ := cow.Get(&e.records, key)
-		return e.touchRecord(r)
+		return e.recordStore.touchRecord(r)
 	}
 	limiterKey := LimiterID{Path: "/a", PeriodMs: 1000}.recordKey()
 	// leased switches to the withLeases state and returns one of its leases.
 	leased := func(e *Engine, n int) *session {
 		*e = *withLeases()
+		e.connectParts()
 		return of(e, e.leaseBySecret[hashOf(n)])
 	}
 	tried := map[string]bool{}
@@ -184,9 +186,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"LeasesWellFormed", "a key that waits", func(e *Engine) { leased(e, 1).secretHash = [32]byte{} }},
 		{"LeasesWellFormed", "a key of two locks", func(e *Engine) { leased(e, 0).secretHash = [32]byte{} }},
 		{"LocksOfTheLiving", "an end without a hold", func(e *Engine) { leased(e, 0).ttl = 0 }},
-		{"ReceiptsWellFormed", "no reason", func(e *Engine) { e.addReceipt(hashOf(9), "p", receipt{}) }},
-		{"ReceiptsWellFormed", "one that is not found", func(e *Engine) { leased(e, 0); e.receiptByHash[hashOf(2)]-- }},
-		{"ReceiptsWellFormed", "one that is only indexed", func(e *Engine) { e.receiptByHash[hashOf(9)] = 1 }},
+		{"ReceiptsWellFormed", "no reason", func(e *Engine) { e.receiptStore.addReceipt(hashOf(9), "p", receipt{}) }},
+		{"ReceiptsWellFormed", "one that is not found", func(e *Engine) { leased(e, 0); e.receiptStore.receiptByHash[hashOf(2)]-- }},
+		{"ReceiptsWellFormed", "one that is only indexed", func(e *Engine) { e.receiptStore.receiptByHash[hashOf(9)] = 1 }},
 		{"IndexesMatchTheState", "the secret of a lease", func(e *Engine) { leased(e, 0).secretHash[9]++ }},
 		{"UsersAreCharged", "a waiting lease too many", func(e *Engine) { leased(e, 1).user.unclaimed++ }},
 		{"UsersAreCharged", "a receipt too many", func(e *Engine) { leased(e, 1).user.receipts++ }},
@@ -263,7 +265,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			firstWaiter(get(e, "/a")).deadline = MaxLogTime
 		}},
 		{"DeadlinesIndexed", "a lock delay without deadline", func(e *Engine) { closed(e, func(c *lockDelay) { c.Until++ }) }},
-		{"PendingChecksHaveWaiters", "an owner that does not wait", func(e *Engine) { e.deferChecksFrom(pendingCheck{"p", Outer{3, 99}}, 1) }},
+		{"PendingChecksHaveWaiters", "an owner that does not wait", func(e *Engine) {
+			e.detector.deferChecksFrom(pendingCheck{"p", Outer{3, 99}}, 1)
+		}},
 		{"IndexesMatchTheState", "a secret", func(e *Engine) { of(e, 3).secretHash[9]++ }},
 		{"UsersAreCharged", "a session of another user", func(e *Engine) { of(e, 3).user = new(user) }},
 		{"UsersAreCharged", "something that is gone", func(e *Engine) {
@@ -272,12 +276,12 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"UsersAreCharged", "more than there is", func(e *Engine) { e.charge(e.users["p"], 1, 0) }},
 		{"UsersAreCharged", "memory without an owner", func(e *Engine) { e.charge(nil, 0, 1) }},
 		{"UsersAreCharged", "a principal without anything", func(e *Engine) { e.userOf("idle") }},
-		{"RecordsWellFormed", "a limiter that never expires", func(e *Engine) { e.setExpiry(keyed(e, limiterKey), 0) }},
+		{"RecordsWellFormed", "a limiter that never expires", func(e *Engine) { e.recordStore.setExpiry(keyed(e, limiterKey), 0) }},
 		{"RecordsWellFormed", "a rate of zero", func(e *Engine) { keyed(e, limiterKey).bucket.Rate = 0 }},
 		{"RecordsWellFormed", "a floor that is no time", func(e *Engine) { keyed(e, RecordKey{Kind: RecordFloor, Path: "/b"}).floor = "x" }},
 		{"RecordsWellFormed", "a floor in a named run", func(e *Engine) { keyed(e, runKey("/a", "name")).floor = minuteID(1) }},
 		{"RunsHoldTheirLock", "two runs at once", func(e *Engine) { keyed(e, runKey("/a", minuteID(3))).run.State = RunRunning }},
-		{"ReceiptsWellFormed", "a future rate limit receipt", func(e *Engine) { e.keepRateReceipt(rateReceipt{at: MaxLogTime}) }},
+		{"ReceiptsWellFormed", "a future rate limit receipt", func(e *Engine) { e.rateLimiter.keepRateReceipt(rateReceipt{at: MaxLogTime}) }},
 		{"UsersAreCharged", "another principal's waiter", func(e *Engine) { keyed(e, limiterKey).waiters[0].principal = "q" }},
 		{"RoutesWellFormed", "a drain in an unconfirmed cluster", func(e *Engine) {
 			e.requireRoutes(&RequireRoutes{"f", "c"})

@@ -26,7 +26,7 @@ func waitersInTheirQueues(e *Engine, w *waiter) error {
 		return violated("queue key %v does not match waiter (converting token %d)", w.key, w.convert)
 	}
 	s, _ := cow.Get(&e.sessions, w.session)
-	if _, carries := cow.Get(&e.carriers, w.id); w.inside != e.insideOf(s, w) || carries != s.carries(w.owner) {
+	if _, carries := cow.Get(&e.detector.carriers, w.id); w.inside != e.insideOf(s, w) || carries != s.carries(w.owner) {
 		return violated("stale owner state: inside=%d, carrier=%v", w.inside, carries)
 	}
 	for _, o := range s.outers() {
@@ -96,7 +96,7 @@ func waitDeadlineIndexed(e *Engine, w *waiter) error {
 func pendingChecksHaveWaiters(e *Engine) error {
 	for d, r := range cow.All(&e.pendingChecks) {
 		w := e.nextWait(d.Outer, 1)
-		if _, ordered := cow.Get(&e.checkOrder, checkKey{d, r.next}); w == nil || !ordered || !r.valid(&e.state) {
+		if _, ordered := cow.Get(&e.detector.checkOrder, checkKey{d, r.next}); w == nil || !ordered || !r.valid(&e.state) {
 			return violated("owner %d of session %d has a pending check from %+v", d.Owner, d.Session, r)
 		}
 		if s, lives := cow.Get(&e.sessions, w.session); !lives || s.client.Principal != d.principal {

@@ -13,7 +13,7 @@ var keysChanged, keysUnchanged = receipt{reason: ReasonSecretReused}, receipt{re
 
 func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	u := e.userOf(c.Principal)
-	if r, repeated := e.receiptOf(c.SecretHash); repeated {
+	if r, repeated := e.receiptStore.receiptOf(c.SecretHash); repeated {
 		testprobe.Reached(testprobe.EngineRepeatedKeys)
 		defer e.forgetUser(u)
 		if rejection := e.checkRoutes(nil, c); rejection != nil && r.reason != keysChanged.reason {
@@ -24,14 +24,14 @@ func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	if response := e.validateKeys(u, c); response != nil {
 		testprobe.Reached(testprobe.EngineFoundOtherKeys)
 		// Record a receipt so that a delayed duplicate cannot create an orphaned key.
-		return cmp.Or(e.addReceipt(c.SecretHash, c.Principal, keysUnchanged), response)
+		return cmp.Or(e.receiptStore.addReceipt(c.SecretHash, c.Principal, keysUnchanged), response)
 	}
 	if slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action == KeyPut || k.Action == KeyDelete }) {
-		e.keepReceipt(e.time, c.SecretHash, u, keysChanged) // memory was checked earlier, or is freed by the deletion
+		e.receiptStore.keepReceipt(e.time, c.SecretHash, u, keysChanged) // memory was checked earlier, or is freed by the deletion
 	} else {
 		// Extending a key must succeed even at the memory limit. The receipt is optional because a retry
 		// would see a different expiry and do nothing.
-		_ = e.addReceipt(c.SecretHash, c.Principal, keysChanged)
+		_ = e.receiptStore.addReceipt(c.SecretHash, c.Principal, keysChanged)
 	}
 	for i := range c.Keys {
 		switch k := &c.Keys[i]; k.Action {

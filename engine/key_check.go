@@ -127,29 +127,29 @@ func (e *Engine) keys(c *ChangeKeys, changed bool) Result {
 }
 
 // keyAt returns the state of a key, and its record if it exists.
-func (e *Engine) keyAt(path string) (KeyState, *session) {
-	if l, found := e.findLock(path); found && l.holders.len() == 1 {
+func (lr *lockReader) keyAt(path string) (KeyState, *session) {
+	if l, found := lr.findLock(path); found && l.holders.len() == 1 {
 		for g := range l.holders.all() {
-			if s, lives := cow.Get(&e.sessions, g.session); lives && s.isKey() {
+			if s, lives := cow.Get(&lr.sessions, g.session); lives && s.isKey() {
 				return KeyState{Token: g.token, Until: g.terms().until, Data: s.lease.data}, s
 			}
 		}
 	}
-	return KeyState{Blocked: e.blockers(path, true /* grants */)}, nil
+	return KeyState{Blocked: lr.blockers(path, true /* grants */)}, nil
 }
 
-func (e *Engine) keyRecord(path string) *session {
-	_, s := e.keyAt(path)
+func (lr *lockReader) keyRecord(path string) *session {
+	_, s := lr.keyAt(path)
 	return s
 }
 
 // blockers reports whether any waiter conflicts with a key, regardless of queue position. This ensures
 // that one change in a command cannot wake a waiter that takes a lock needed by a later change. If
 // grants is true, grants and lock delays are checked as well.
-func (e *Engine) blockers(path string, grants bool) bool {
+func (lr *lockReader) blockers(path string, grants bool) bool {
 	var room [plainPlaces]place
-	for _, p := range e.places(room[:0], []LockRequest{{Path: path, Mode: Exclusive}}) {
-		l, found := e.findLock(p.path)
+	for _, p := range lr.places(room[:0], []LockRequest{{Path: path, Mode: Exclusive}}) {
+		l, found := lr.findLock(p.path)
 		if found && (grants && !mode.CompatibleWithAll(p.mode, l.granted.Set()) ||
 			l.line != nil && !mode.CompatibleWithAll(p.mode, queue.Modes(&l.line.waiters))) {
 			return true

@@ -54,7 +54,7 @@ func TestProp_ForeseeChangesNothingAndAgreesWithApply(t *testing.T) {
 			if pick(t, 10, "secret of a lease") == 9 { // a real node never proposes this
 				c.SecretHash = hashOf(max(0, len(w.leases)-1))
 			}
-			_, repeated := leader.receiptOf(c.SecretHash)
+			_, repeated := leader.receiptStore.receiptOf(c.SecretHash)
 			response, needsLog := leader.DryRun(c)
 			require.NoError(t, leader.CheckInvariants())
 			require.Len(t, leader.Usages(), len(w.known.Usages()))
@@ -64,7 +64,7 @@ func TestProp_ForeseeChangesNothingAndAgreesWithApply(t *testing.T) {
 			w.apply(entry)
 			out := leader.Apply(entry)
 			// Unlike Apply, DryRun ignores deferred work and receipts.
-			_, kept := leader.receiptOf(c.SecretHash)
+			_, kept := leader.receiptStore.receiptOf(c.SecretHash)
 			switch keys, _ := out.Results[0].(*Keys); {
 			case repeated || slices.ContainsFunc(out.Events, func(ev Event) bool { return ev.Command == 0 }):
 			case needsLog:

@@ -36,9 +36,9 @@ func (e *Engine) livingOf(term uint64, id SessionID) (*session, Result) {
 }
 
 // late rejects a command that was proposed in an earlier term.
-func (e *Engine) late() Result {
+func (es *entryState) late() Result {
 	testprobe.Reached(testprobe.EngineRejectedALateDecision)
-	return e.reject(ReasonStaleTerm)
+	return es.reject(ReasonStaleTerm)
 }
 
 // living looks up an open session. Leases are not returned.

@@ -66,7 +66,7 @@ func (e *Engine) HasLease(principal string, secretHash [32]byte) bool {
 	if s, found := e.findLease(secretHash); found {
 		return s.client.Principal == principal
 	}
-	r, used := e.receiptOf(secretHash)
+	r, used := e.receiptStore.receiptOf(secretHash)
 	return used && r.principal == principal
 }
 
@@ -108,10 +108,10 @@ func (e *Engine) leased(s *session) Result {
 }
 
 // grantsOf yields a lease's or session's grants in token order. Grants must not be ended during iteration.
-func (e *Engine) grantsOf(s *session) func(yield func(*lock, *grant) bool) {
+func (lr *lockReader) grantsOf(s *session) func(yield func(*lock, *grant) bool) {
 	return func(yield func(*lock, *grant) bool) {
 		for token, path := range s.grantsFrom(0) {
-			l, _ := e.findLock(path)
+			l, _ := lr.findLock(path)
 			if g, _ := l.holders.get(token); !yield(l, g) {
 				return
 			}
@@ -120,9 +120,9 @@ func (e *Engine) grantsOf(s *session) func(yield func(*lock, *grant) bool) {
 }
 
 // overdue reports whether a lease has expired but has not been removed yet.
-func (e *Engine) overdue(s *session) bool {
-	for _, g := range e.grantsOf(s) {
-		return logtime.Passed(g.terms().until, e.time) // all grants in a lease expire together
+func (lr *lockReader) overdue(s *session) bool {
+	for _, g := range lr.grantsOf(s) {
+		return logtime.Passed(g.terms().until, lr.time) // all grants in a lease expire together
 	}
 	return false
 }
@@ -185,7 +185,7 @@ func (e *Engine) abandon(id SessionID) {
 	s = e.touchSession(s)
 	e.setClaim(s, 0)
 	for _, w := range cow.All(&s.own.waits) {
-		e.spend(movesPerEnd * e.movesOf(w))
+		e.spend(movesPerEnd * movesOf(w))
 	}
 	for _, path := range s.grantsFrom(0) {
 		e.spend(lockpath.Depth(path))
@@ -237,11 +237,9 @@ func (e *Engine) endLease(s *session, r receipt) {
 	if s.isKey() || s.lost == EndMoved {
 		e.forgetUser(s.user)
 	} else {
-		e.keepReceipt(e.time, s.secretHash, s.user, r)
+		e.receiptStore.keepReceipt(e.time, s.secretHash, s.user, r)
 	}
-	if len(e.freeLeases) < maxRecycled {
-		e.freeLeases = append(e.freeLeases, s) // safe to reuse because no view shares a writable record
-	}
+	e.pool.recycleLease(s)
 }
 
 // stepsPerLock is the number of search steps charged for each additional lock in a lease.

@@ -100,12 +100,12 @@ func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
 	compared.Label, compared.Host, compared.ClientKind = "", "", ""
 	compared.Wait = NoWait
 	compared.Source = nil
-	e.scratch = writer(e.scratch[:0]).body(compared).data
-	return fingerprint.Of(uint64(c.Kind()), e.scratch)
+	e.buffers.encoded = writer(e.buffers.encoded[:0]).body(compared).data
+	return fingerprint.Of(uint64(c.Kind()), e.buffers.encoded)
 }
 
 func (e *Engine) acquireLease(c *AcquireLease) Result {
-	if r, used := e.receiptOf(c.SecretHash); used {
+	if r, used := e.receiptStore.receiptOf(c.SecretHash); used {
 		testprobe.Reached(testprobe.EngineAnsweredFromAReceipt)
 		return e.rejectAgain(r)
 	}
@@ -117,7 +117,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if rejection := e.checkLeaseRoutes(c.Principal, request); rejection != nil {
 		return rejection
 	}
-	u, rejection := e.userWithCapacity(c.Principal, leaseBytes)
+	u, rejection := e.receiptStore.userWithCapacity(c.Principal, leaseBytes)
 	if rejection != nil {
 		return rejection
 	}
@@ -140,7 +140,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 func (e *Engine) beginLease(u *user, client Client, secretHash [32]byte, hold time.Duration, rest lease) *session {
 	e.lastSession++
 	client.Principal = u.Principal // the principal's leases share one copy of the string
-	s := e.allocLease()
+	s := e.pool.allocLease()
 	if s.client == nil || *s.client != client {
 		s.client = e.sharedClient(new(client))
 	}

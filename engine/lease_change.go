@@ -64,7 +64,7 @@ func checkCondition(path string) error {
 func (e *Engine) extendLease(c *ExtendLease) Result {
 	s, found := e.findLease(c.SecretHash)
 	if !found {
-		r, _ := e.receiptOf(c.SecretHash)
+		r, _ := e.receiptStore.receiptOf(c.SecretHash)
 		return e.noLease(r)
 	}
 	if rejection := e.chargeForLease(c.Principal, s); rejection != nil {
@@ -86,12 +86,12 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 	if c.Nonce != 0 {
 		hash := sha256.Sum256(binary.BigEndian.AppendUint64(c.SecretHash[:], c.Nonce))
 		hash[0] ^= 1 // otherwise a caller could choose a secret with this hash
-		if _, repeated := e.receiptOf(hash); repeated {
+		if _, repeated := e.receiptStore.receiptOf(hash); repeated {
 			return e.leased(s)
 		}
 		// Extending a lease must succeed even at the memory limit. Without the receipt, a retry harmlessly
 		// extends it again.
-		_ = e.addReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused})
+		_ = e.receiptStore.addReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused})
 	}
 	s = e.touchSession(s)
 	s.longestHold = max(s.longestHold, c.Hold)
@@ -154,12 +154,12 @@ func (e *Engine) checkAdopter(s *session, adopter uint64) Result {
 
 // releaseNothing handles a release for a secret that matches no lease.
 func (e *Engine) releaseNothing(hash [32]byte, principal string) Result {
-	r, used := e.receiptOf(hash)
+	r, used := e.receiptStore.receiptOf(hash)
 	if r.reason == ReasonLeaseEnded && r.endReason == EndReleased {
 		return &Done{Position: e.position()}
 	}
 	if !used { // the AcquireLease may still be in flight
-		if rejection := e.addReceipt(hash, principal, receipt{reason: ReasonCancelled}); rejection != nil {
+		if rejection := e.receiptStore.addReceipt(hash, principal, receipt{reason: ReasonCancelled}); rejection != nil {
 			return rejection
 		}
 	}

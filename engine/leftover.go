@@ -76,8 +76,8 @@ func (u *user) counterOf(k LeftoverKind) *uint32 {
 }
 
 func (e *Engine) sumOf(l Leftover, principal string) uint64 {
-	e.scratch = appendLeftover(e.scratch[:0], l, principal)
-	return fingerprint.Of(seedLeft, e.scratch)
+	e.buffers.encoded = appendLeftover(e.buffers.encoded[:0], l, principal)
+	return fingerprint.Of(seedLeft, e.buffers.encoded)
 }
 
 func appendLeftover(dst []byte, l Leftover, principal string) []byte {

@@ -102,6 +102,16 @@ func (l *lock) clone(generation uint64) *lock {
 	return &c
 }
 
+// lockReader looks up locks and determines what blocks a request. It never changes the state, so reads
+// on a view use the same code as Apply, each with its own lockReader.
+type lockReader struct {
+	state
+	// lastFound caches recent findLock results.
+	lastFound lookups
+	// searchSteps is the remaining budget for visiting holders and waiters.
+	searchSteps int
+}
+
 // found is a cached lookup result. lock is nil if the path has no record.
 type found struct {
 	path string
@@ -125,8 +135,8 @@ func (f *lookups) note(path string, l *lock) {
 }
 
 // findLock returns the record for path.
-func (e *Engine) findLock(path string) (*lock, bool) {
-	last := &e.lastFound
+func (lr *lockReader) findLock(path string) (*lock, bool) {
+	last := &lr.lastFound
 	switch path {
 	case last[0].path:
 	case last[1].path:
@@ -134,7 +144,7 @@ func (e *Engine) findLock(path string) (*lock, bool) {
 	case last[2].path:
 		*last = lookups{last[2], last[0], last[1]}
 	default:
-		l, _ := cow.Get(&e.locks, path)
+		l, _ := cow.Get(&lr.locks, path)
 		last.note(path, l)
 	}
 	return last[0].lock, last[0].lock != nil
@@ -163,7 +173,7 @@ func (e *Engine) touchLock(l *lock) *lock {
 // intents of all grants on this path. Starting from the token counter instead could give a new grant a
 // floor that fences out a compatible holder of the parent.
 func (e *Engine) makeLock(path string) *lock {
-	l := e.allocLock()
+	l := e.pool.allocLock()
 	l.generation = e.generation
 	l.path = path
 	l.base = e.lastToken
@@ -195,7 +205,7 @@ func (e *Engine) collect(l *lock) {
 		cow.Delete(&e.locks, e.generation, l.path)
 		e.lastFound.note(l.path, nil)
 		e.digest.dropLock(l)
-		e.recycleLock(l)
+		e.pool.recycleLock(l)
 	case l.line != nil && queue.Len(&l.line.waiters) == 0 && cow.Len(&l.line.lockDelays) == 0:
 		e.touchLock(l).line = nil
 	}

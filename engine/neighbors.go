@@ -110,14 +110,14 @@ func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
 	if !lives {
 		return d
 	}
-	e := Engine{state: s.view.state} // use a copy, since lookups modify the engine's cache
-	if awaited, nested := e.awaitedBy(holder, g.owner); s.Reads(awaited) {
+	lr := lockReader{state: s.view.state}
+	if awaited, nested := lr.awaitedBy(holder, g.owner); s.Reads(awaited) {
 		d.WaitsFor, d.Nested = awaited, nested
 	}
 	if holder.lease != nil {
 		d.Key = holder.isKey()
 		d.Final = holder.lost != 0
-		for _, other := range e.grantsOf(holder) {
+		for _, other := range lr.grantsOf(holder) {
 			d.Final = d.Final || other.terms().revocation != 0
 		}
 	}

@@ -50,8 +50,8 @@ func (e *Engine) openSession(c *OpenSession) Result {
 
 // sharedClient saves memory by reusing the newest session's Client if it equals c. Applications often
 // open many sessions in a row.
-func (e *Engine) sharedClient(c *Client) *Client {
-	if _, newest, some := cow.Max(&e.sessions); some && *newest.client == *c {
+func (st *state) sharedClient(c *Client) *Client {
+	if _, newest, some := cow.Max(&st.sessions); some && *newest.client == *c {
 		return newest.client
 	}
 	return c

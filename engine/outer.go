@@ -26,9 +26,9 @@ func (s *session) outers() []Outer {
 
 // outersOf returns the valid outer owners for a new session. Other principals' owners are ignored,
 // because a client could otherwise fabricate deadlocks to get their requests rejected.
-func (e *Engine) outersOf(c *OpenSession) (outers []Outer) {
+func (st *state) outersOf(c *OpenSession) (outers []Outer) {
 	for _, o := range c.Outers {
-		s, lives := cow.Get(&e.sessions, o.Session)
+		s, lives := cow.Get(&st.sessions, o.Session)
 		if lives && s.lease == nil && s.client.Principal == c.Principal && !slices.Contains(outers, o) {
 			outers = append(outers, o)
 		}
@@ -50,18 +50,18 @@ func (k innerKey) compare(l innerKey) int {
 func (s *session) carries(owner OwnerID) bool { return len(s.outers()) > 0 || s.holdsAnything(owner) }
 
 // waitsOf appends an owner's waiting requests to dst, including requests from nested sessions.
-func (e *Engine) waitsOf(o Outer, dst []*waiter) []*waiter {
-	if w := e.waitOf(o.Session, o.Owner); w != nil {
+func (lr *lockReader) waitsOf(o Outer, dst []*waiter) []*waiter {
+	if w := lr.waitOf(o.Session, o.Owner); w != nil {
 		dst = append(dst, w)
 	}
-	if s, lives := cow.Get(&e.sessions, o.Session); !lives || s.state == SessionExpired {
+	if s, lives := cow.Get(&lr.sessions, o.Session); !lives || s.state == SessionExpired {
 		return dst
 	}
-	for k, w := range cow.From(&e.inner, innerKey{Outer: o}) {
-		if k.Outer != o || !e.spendStep() {
+	for k, w := range cow.From(&lr.inner, innerKey{Outer: o}) {
+		if k.Outer != o || !lr.spendStep() {
 			break
 		}
-		if s, _ := cow.Get(&e.sessions, w.session); e.fit(s, w) {
+		if s, _ := cow.Get(&lr.sessions, w.session); lr.fit(s, w) {
 			dst = append(dst, w)
 		}
 	}

@@ -40,56 +40,56 @@ func (k checkKey) compare(l checkKey) int {
 }
 
 // deferCheck schedules a deadlock check for w.
-func (e *Engine) deferCheck(s *session, w *waiter) {
-	e.deferChecksFrom(pendingCheck{s.client.Principal, Outer{s.id, w.owner}}, w.id)
+func (dd *deadlockDetector) deferCheck(s *session, w *waiter) {
+	dd.deferChecksFrom(pendingCheck{s.client.Principal, Outer{s.id, w.owner}}, w.id)
 }
 
 // deferNestedChecks schedules deadlock checks for an owner's nested sessions after the owner acquires
 // a lock. Waiters blocked by the new grant now depend on those sessions, which may complete a cycle.
-func (e *Engine) deferNestedChecks(s *session, owner OwnerID) {
-	if o := (Outer{s.id, owner}); e.nextInside(o, 1) != nil {
-		e.deferChecksFrom(pendingCheck{s.client.Principal, o}, 1)
+func (dd *deadlockDetector) deferNestedChecks(s *session, owner OwnerID) {
+	if o := (Outer{s.id, owner}); dd.nextInside(o, 1) != nil {
+		dd.deferChecksFrom(pendingCheck{s.client.Principal, o}, 1)
 	}
 }
 
 // deferChecksFrom schedules checks for an owner's waiters, starting at id.
-func (e *Engine) deferChecksFrom(d pendingCheck, id WaiterID) {
-	r, _ := cow.Get(&e.pendingChecks, d)
+func (dd *deadlockDetector) deferChecksFrom(d pendingCheck, id WaiterID) {
+	r, _ := cow.Get(&dd.pendingChecks, d)
 	r.from(id)
-	e.setPendingCheck(d, r)
+	dd.setPendingCheck(d, r)
 }
 
 // setPendingCheck saves the progress of an owner's check, or deletes the check if it is complete.
-func (e *Engine) setPendingCheck(d pendingCheck, r round) {
-	if old, known := cow.Get(&e.pendingChecks, d); known {
-		cow.Delete(&e.pendingChecks, e.generation, d)
-		cow.Delete(&e.checkOrder, 0, checkKey{d, old.next})
-		e.digest.sum -= e.pendingCheckSum(d, old)
+func (dd *deadlockDetector) setPendingCheck(d pendingCheck, r round) {
+	if old, known := cow.Get(&dd.pendingChecks, d); known {
+		cow.Delete(&dd.pendingChecks, dd.generation, d)
+		cow.Delete(&dd.checkOrder, 0, checkKey{d, old.next})
+		dd.digest.sum -= dd.pendingCheckSum(d, old)
 	}
 	if r.next != 0 {
-		cow.Insert(&e.pendingChecks, e.generation, d, r)
-		cow.Insert(&e.checkOrder, 0, checkKey{d, r.next}, struct{}{})
-		e.digest.sum += e.pendingCheckSum(d, r)
+		cow.Insert(&dd.pendingChecks, dd.generation, d, r)
+		cow.Insert(&dd.checkOrder, 0, checkKey{d, r.next}, struct{}{})
+		dd.digest.sum += dd.pendingCheckSum(d, r)
 	}
 }
 
 // dropPendingChecks deletes checks for owners that are no longer waiting, so that pending checks
 // cannot accumulate.
-func (e *Engine) dropPendingChecks(s *session, w *waiter) {
-	if cow.Len(&e.pendingChecks) == 0 {
+func (dd *deadlockDetector) dropPendingChecks(s *session, w *waiter) {
+	if cow.Len(&dd.pendingChecks) == 0 {
 		return
 	}
 	for _, o := range append([]Outer{{s.id, w.owner}}, s.outers()...) {
-		if e.nextWait(o, 1) == nil {
-			e.setPendingCheck(pendingCheck{s.client.Principal, o}, round{})
+		if dd.nextWait(o, 1) == nil {
+			dd.setPendingCheck(pendingCheck{s.client.Principal, o}, round{})
 		}
 	}
 }
 
 // nextWait returns the owner's first direct or nested waiter with an ID of at least from, or nil.
-func (e *Engine) nextWait(o Outer, from WaiterID) *waiter {
-	inner := e.nextInside(o, from)
-	if s, lives := cow.Get(&e.sessions, o.Session); lives {
+func (st *state) nextWait(o Outer, from WaiterID) *waiter {
+	inner := st.nextInside(o, from)
+	if s, lives := cow.Get(&st.sessions, o.Session); lives {
 		if w, asks := cow.Get(&s.own.asking, o.Owner); asks && w.id >= from && (inner == nil || w.id < inner.id) {
 			return w
 		}
@@ -98,8 +98,8 @@ func (e *Engine) nextWait(o Outer, from WaiterID) *waiter {
 }
 
 // nextInside is like nextWait, but considers only nested sessions.
-func (e *Engine) nextInside(o Outer, from WaiterID) *waiter {
-	for k, w := range cow.From(&e.inner, innerKey{o, from}) {
+func (st *state) nextInside(o Outer, from WaiterID) *waiter {
+	for k, w := range cow.From(&st.inner, innerKey{o, from}) {
 		if k.Outer == o {
 			return w
 		}
@@ -114,7 +114,7 @@ func (e *Engine) searchMore(before LogTime) {
 		return
 	}
 	e.searchSteps = e.budgets.searchSteps
-	for _, principal := range e.principalsRoundRobin() {
+	for _, principal := range e.detector.principalsRoundRobin() {
 		e.examine(principal)
 	}
 	e.searchSteps = e.budgets.searchSteps / recheckDivisor
@@ -127,20 +127,20 @@ const recheckDivisor = 4
 
 // principalsRoundRobin returns the principals with pending checks, sorted by name and rotated by one
 // for each searchInterval.
-func (e *Engine) principalsRoundRobin() (principals []string) {
-	for d, found := e.firstPendingCheck(""); found; d, found = e.firstPendingCheck(d.principal + "\x00") {
+func (dd *deadlockDetector) principalsRoundRobin() (principals []string) {
+	for d, found := dd.firstPendingCheck(""); found; d, found = dd.firstPendingCheck(d.principal + "\x00") {
 		principals = append(principals, d.principal)
 	}
 	if len(principals) == 0 {
 		return nil
 	}
-	first := int(e.time / searchInterval % LogTime(len(principals)))
+	first := int(dd.time / searchInterval % LogTime(len(principals)))
 	return slices.Concat(principals[first:], principals[:first])
 }
 
 // firstPendingCheck returns the first pending check at or after the given principal.
-func (e *Engine) firstPendingCheck(principal string) (d pendingCheck, found bool) {
-	for k := range cow.From(&e.checkOrder, checkKey{pendingCheck: pendingCheck{principal: principal}}) {
+func (dd *deadlockDetector) firstPendingCheck(principal string) (d pendingCheck, found bool) {
+	for k := range cow.From(&dd.checkOrder, checkKey{pendingCheck: pendingCheck{principal: principal}}) {
 		return k.pendingCheck, true
 	}
 	return d, false
@@ -148,8 +148,8 @@ func (e *Engine) firstPendingCheck(principal string) (d pendingCheck, found bool
 
 // examine runs a principal's pending deadlock checks until the entry's budget is spent.
 func (e *Engine) examine(principal string) {
-	for since := e.visits; e.searchSteps > 0; e.spendStep() {
-		d, found := e.firstPendingCheck(principal)
+	for since := e.detector.visits; e.searchSteps > 0; e.spendStep() {
+		d, found := e.detector.firstPendingCheck(principal)
 		if !found || d.principal != principal {
 			return
 		}
@@ -158,13 +158,13 @@ func (e *Engine) examine(principal string) {
 		w := e.nextWait(d.Outer, r.next)
 		if w == nil {
 			next.end()
-			e.setPendingCheck(d, next)
+			e.detector.setPendingCheck(d, next)
 			continue
 		}
 		next.next = w.id + 1
-		e.setPendingCheck(d, next) // save first, because breaking a deadlock may update the check
+		e.detector.setPendingCheck(d, next) // save first, because breaking a deadlock may update the check
 		if !e.examineOne(w, searchFull, &since) {
-			e.setPendingCheck(d, r)
+			e.detector.setPendingCheck(d, r)
 			return
 		}
 	}
@@ -176,9 +176,9 @@ func (e *Engine) examine(principal string) {
 // It checks only waiters whose owner or outer owners may hold locks. Every cycle includes at least one, because
 // queue order alone is acyclic. Rejecting any other waiter in a cycle would not release any locks.
 func (e *Engine) examineAll() {
-	since := e.visits
+	since := e.detector.visits
 	for e.recheck.next != 0 {
-		id, w, found := first(&e.carriers, e.recheck.next)
+		id, w, found := first(&e.detector.carriers, e.recheck.next)
 		if !found {
 			e.recheck.end()
 			return
@@ -202,14 +202,14 @@ func (e *Engine) examineOne(w *waiter, how search, since *uint64) (sure bool) {
 	}
 	result := e.breakDeadlock(w, how)
 	if result.mayHaveDeadlock {
-		*since = e.visits
+		*since = e.detector.visits
 	}
 	return result.isConclusive
 }
 
-func (e *Engine) pendingCheckSum(d pendingCheck, r round) uint64 {
-	e.scratch = appendPendingCheck(e.scratch[:0], d, r)
-	return fingerprint.Of(seedPendingCheck, e.scratch)
+func (dd *deadlockDetector) pendingCheckSum(d pendingCheck, r round) uint64 {
+	dd.digest.scratch = appendPendingCheck(dd.digest.scratch[:0], d, r)
+	return fingerprint.Of(seedPendingCheck, dd.digest.scratch)
 }
 
 func appendPendingCheck(dst []byte, d pendingCheck, r round) []byte {

@@ -26,6 +26,6 @@ func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndRea
 		Kind: EventLeftBehind, Path: path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: token, Reason: reason, Client: s.client,
 	})
 	l.holders.change(e.generation, token, func(g *grant) { g.session, g.owner = 0, 0 })
-	e.interruptRun(token)
+	e.runRecords.interruptRun(token)
 	return true
 }

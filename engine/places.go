@@ -26,10 +26,10 @@ type place struct {
 
 // places appends the places for the requested locks to dst in path order, merging places that have the
 // same path.
-func (e *Engine) places(dst []place, requested []LockRequest) []place {
+func (st *state) places(dst []place, requested []LockRequest) []place {
 	for i := range requested {
 		w := &requested[i]
-		if e.rulesOf(w.Path).Hierarchy {
+		if st.rulesOf(w.Path).Hierarchy {
 			for above := range lockpath.Ancestors(w.Path) {
 				dst = append(dst, place{above, mode.Intent(w.Mode)})
 			}

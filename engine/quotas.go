@@ -70,6 +70,6 @@ func (st *state) countLocks(namespace string) int {
 	return used
 }
 
-func (e *Engine) quotaReached(quota uint32, limit string) *Rejected {
-	return e.rejectWith(ReasonQuota, Cause{Limit: limit, Quota: quota})
+func (es *entryState) quotaReached(quota uint32, limit string) *Rejected {
+	return es.rejectWith(ReasonQuota, Cause{Limit: limit, Quota: quota})
 }

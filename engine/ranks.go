@@ -123,7 +123,7 @@ func (e *Engine) reindexWaiter(s *session, path string, g *grant) *waiter {
 	}
 	w, _ := cow.Get(&s.own.asking, g.owner)
 	if !s.carries(g.owner) {
-		cow.Delete(&e.carriers, 0, w.id)
+		cow.Delete(&e.detector.carriers, 0, w.id)
 	}
 	counted := 0
 	for _, p := range e.places(make([]place, 0, 8), []LockRequest{{Path: path, Mode: g.mode}}) {

@@ -181,6 +181,12 @@ func (c *ResetLimiter) check() error {
 	return cmp.Or(checkPath(c.Path), checkHash(c.Key), checkPrincipal(c.Principal))
 }
 
+// rateLimiter executes rate limit commands.
+type rateLimiter struct {
+	*recordStore
+	rateReceiptIndex receiptIndex
+}
+
 // demand is the working state for one limit in a request.
 type demand struct {
 	*RateLimit
@@ -198,82 +204,82 @@ func (d *demand) available(setAside uint64) uint64 {
 	return d.Burst - min(d.Burst, setAside)
 }
 
-func (e *Engine) takePermits(c *TakePermits) Result {
+func (rl *rateLimiter) takePermits(c *TakePermits) Result {
 	id := requestIDOf(&c.RequestHash)
-	if r := e.rateReceiptOf(id); r != nil && !c.Peek {
-		return &RateDecision{Allowed: true, Remaining: r.remaining, Position: e.position()}
+	if r := rl.rateReceiptOf(id); r != nil && !c.Peek {
+		return &RateDecision{Allowed: true, Remaining: r.remaining, Position: rl.entry.position()}
 	}
-	u := e.caller(c.Principal)
+	u := rl.caller(c.Principal)
 	uses := make([]use, 0, MaxLimitsAtOnce)
 	for i := range c.Limits {
 		uses = append(uses, use{path: c.Limits[i].Path, writes: !c.Withdraw && !c.Peek})
 	}
-	if rejection := e.admitCaller(u, authz.Acquire, uses...); rejection != nil {
+	if rejection := rl.admitCaller(u, authz.Acquire, uses...); rejection != nil {
 		return rejection
 	}
 	demands := make([]demand, 0, MaxLimitsAtOnce)
 	for i := range c.Limits {
-		demands = append(demands, demand{RateLimit: &c.Limits[i], record: e.findLimiter(c.Limits[i].id())})
+		demands = append(demands, demand{RateLimit: &c.Limits[i], record: rl.findLimiter(c.Limits[i].id())})
 	}
 	if c.Peek {
-		return e.peek(demands)
+		return rl.peek(demands)
 	}
-	arrival := e.leaveRateQueue(demands, id)
+	arrival := rl.leaveRateQueue(demands, id)
 	if c.Withdraw {
-		return e.decided(demands, RateDecision{})
+		return rl.decided(demands, RateDecision{})
 	}
 	allowed := true
 	for i := range demands {
 		d := &demands[i]
-		d.ahead = e.costAhead(d.record, arrival)
+		d.ahead = rl.costAhead(d.record, arrival)
 		allowed = allowed && d.available(d.ahead) >= d.Cost
 	}
 	if allowed {
-		return e.allow(u, id, demands)
+		return rl.allow(u, id, demands)
 	}
 	blocker, turn := longestWait(demands)
 	if c.Wait != WaitForever && turn > time.Duration(c.Wait) {
-		return e.decided(demands, RateDecision{RetryAfter: turn})
+		return rl.decided(demands, RateDecision{RetryAfter: turn})
 	}
-	poll := e.joinRateQueue(u, blocker, rateWaiter{request: id, arrival: arrival}, turn, c.Wait)
-	return e.decided(demands, RateDecision{Queued: true, RetryAfter: poll})
+	poll := rl.joinRateQueue(u, blocker, rateWaiter{request: id, arrival: arrival}, turn, c.Wait)
+	return rl.decided(demands, RateDecision{Queued: true, RetryAfter: poll})
 }
 
 // peek returns the decision that a new request would get. Unlike a denial, it never raises a limiter's rate.
-func (e *Engine) peek(demands []demand) Result {
+func (rl *rateLimiter) peek(demands []demand) Result {
 	var turn time.Duration
 	for _, d := range demands {
 		if d.record != nil {
-			turn = max(turn, d.record.bucket.WaitTime(e.costAhead(d.record, 0 /* arrival */)+d.Cost, d.Burst))
+			turn = max(turn, d.record.bucket.WaitTime(rl.costAhead(d.record, 0 /* arrival */)+d.Cost, d.Burst))
 		}
 	}
-	return e.decided(demands, RateDecision{Allowed: turn == 0, RetryAfter: turn})
+	return rl.decided(demands, RateDecision{Allowed: turn == 0, RetryAfter: turn})
 }
 
 // allow consumes the permits for an allowed request. It fails if the cluster has no capacity to record
 // the result.
-func (e *Engine) allow(u *user, id requestID, demands []demand) Result {
-	if rejection := e.checkRateCapacity(u, demands); rejection != nil {
+func (rl *rateLimiter) allow(u *user, id requestID, demands []demand) Result {
+	if rejection := rl.checkRateCapacity(u, demands); rejection != nil {
 		return rejection
 	}
 	for i := range demands {
 		d := &demands[i]
 		if d.record == nil {
-			d.record = &keyedRecord{key: d.id().recordKey(), principal: u.Principal, limiter: limiter{updated: e.time}}
-			e.insertRecord(d.record)
+			d.record = &keyedRecord{key: d.id().recordKey(), principal: u.Principal, limiter: limiter{updated: rl.time}}
+			rl.insertRecord(d.record)
 		}
 		d.record.bucket = d.record.bucket.WithRate(d.Rate, d.Period)
 		d.record.bucket.Used += d.Cost
 	}
-	decision := e.decided(demands, RateDecision{Allowed: true})
-	e.keepRateReceipt(rateReceipt{request: id, principal: u.Principal, at: e.time, remaining: decision.Remaining})
+	decision := rl.decided(demands, RateDecision{Allowed: true})
+	rl.keepRateReceipt(rateReceipt{request: id, principal: u.Principal, at: rl.time, remaining: decision.Remaining})
 	return decision
 }
 
 // checkRateCapacity rejects a request if caching its response or creating its limiters would exceed a
 // limit or quota.
-func (e *Engine) checkRateCapacity(u *user, demands []demand) Result {
-	rejection := e.checkRateReceiptCapacity(u, slices.ContainsFunc(demands, func(d demand) bool { return d.Key != "" }))
+func (rl *rateLimiter) checkRateCapacity(u *user, demands []demand) Result {
+	rejection := rl.checkRateReceiptCapacity(u, slices.ContainsFunc(demands, func(d demand) bool { return d.Key != "" }))
 	budget := &limiterBudget
 	var missing []string
 	for _, d := range demands {
@@ -287,8 +293,8 @@ func (e *Engine) checkRateCapacity(u *user, demands []demand) Result {
 	if rejection != nil || len(missing) == 0 {
 		return rejection
 	}
-	limiters, _ := e.recordTotals()
-	return e.checkRecordCapacity(u, budget, limiters, missing...)
+	limiters, _ := rl.recordTotals()
+	return rl.checkRecordCapacity(u, budget, limiters, missing...)
 }
 
 // keyedLimiterBudget applies instead of limiterBudget to a request that creates a limiter with a key.
@@ -298,8 +304,9 @@ var keyedLimiterBudget = recordBudget{
 	quota: func(q authz.Quota) uint32 { return keyedShare(q.Limiters) },
 }
 
-func (e *Engine) checkRateReceiptCapacity(u *user, hasKey bool) Result {
-	return e.exceeded(u.permissions, limitRateReceipts, limitFor(hasKey, e.limits.RateReceipts()), e.rateReceipts.Len()+1, u.rateReceipts+1)
+func (rl *rateLimiter) checkRateReceiptCapacity(u *user, hasKey bool) Result {
+	limit := limitFor(hasKey, rl.limits.RateReceipts())
+	return rl.entry.exceeded(u.permissions, limitRateReceipts, limit, rl.rateReceipts.Len()+1, u.rateReceipts+1)
 }
 
 // longestWait returns the limit that blocks a request the longest, and the wait time. It also applies
@@ -322,64 +329,64 @@ func longestWait(demands []demand) (blocker *demand, longest time.Duration) {
 }
 
 // decided reschedules expiry for a request's limiters and fills in the rest of the response.
-func (e *Engine) decided(demands []demand, decision RateDecision) *RateDecision {
+func (rl *rateLimiter) decided(demands []demand, decision RateDecision) *RateDecision {
 	decision.Remaining = math.MaxUint64
-	decision.Position = e.position()
+	decision.Position = rl.entry.position()
 	for _, d := range demands {
-		decision.Remaining = min(decision.Remaining, d.available(e.costAhead(d.record, 0 /* arrival */)))
+		decision.Remaining = min(decision.Remaining, d.available(rl.costAhead(d.record, 0 /* arrival */)))
 		if d.record != nil {
-			e.scheduleLimiter(d.record)
+			rl.scheduleLimiter(d.record)
 		}
 	}
 	return &decision
 }
 
-func (e *Engine) resetLimiter(c *ResetLimiter) Result {
+func (rl *rateLimiter) resetLimiter(c *ResetLimiter) Result {
 	id := requestIDOf(&c.RequestHash)
-	if e.rateReceiptOf(id) != nil {
-		return &Done{Position: e.position()}
+	if rl.rateReceiptOf(id) != nil {
+		return &Done{Position: rl.entry.position()}
 	}
-	u := e.caller(c.Principal)
-	if rejection := e.admitCaller(u, authz.Acquire, use{path: c.Path, writes: true}); rejection != nil {
+	u := rl.caller(c.Principal)
+	if rejection := rl.admitCaller(u, authz.Acquire, use{path: c.Path, writes: true}); rejection != nil {
 		return rejection
 	}
-	if rejection := e.checkRateReceiptCapacity(u, c.Key != ""); rejection != nil {
+	if rejection := rl.checkRateReceiptCapacity(u, c.Key != ""); rejection != nil {
 		return rejection
 	}
-	if r := e.findLimiter(LimiterID{Path: c.Path, Key: c.Key, PeriodMs: c.PeriodMs}); r != nil {
+	if r := rl.findLimiter(LimiterID{Path: c.Path, Key: c.Key, PeriodMs: c.PeriodMs}); r != nil {
 		r.bucket.Used, r.bucket.Fraction = 0, 0
-		e.expireLimiter(r)
+		rl.expireLimiter(r)
 	}
-	e.keepRateReceipt(rateReceipt{request: id, principal: c.Principal, at: e.time})
-	return &Done{Position: e.position()}
+	rl.keepRateReceipt(rateReceipt{request: id, principal: c.Principal, at: rl.time})
+	return &Done{Position: rl.entry.position()}
 }
 
 // findLimiter looks up a limiter and refills it to the current time. It returns nil if the limiter has
 // no record.
-func (e *Engine) findLimiter(id LimiterID) *keyedRecord {
-	r, found := cow.Get(&e.records, id.recordKey())
+func (rl *rateLimiter) findLimiter(id LimiterID) *keyedRecord {
+	r, found := cow.Get(&rl.records, id.recordKey())
 	if !found {
 		return nil
 	}
-	return e.refreshLimiter(r)
+	return rl.refreshLimiter(r)
 }
 
 // refreshLimiter makes a limiter writable, refills it and drops waiters that have stopped polling.
-func (e *Engine) refreshLimiter(r *keyedRecord) *keyedRecord {
-	r = e.touchRecord(r)
-	r.bucket = r.bucket.Refilled(e.time.Sub(r.updated))
-	r.updated = e.time
-	e.dropRateWaiters(r, func(w *rateWaiter) bool { return e.time.Sub(w.pollAt) >= PollGrace })
+func (rl *rateLimiter) refreshLimiter(r *keyedRecord) *keyedRecord {
+	r = rl.touchRecord(r)
+	r.bucket = r.bucket.Refilled(rl.time.Sub(r.updated))
+	r.updated = rl.time
+	rl.dropRateWaiters(r, func(w *rateWaiter) bool { return rl.time.Sub(w.pollAt) >= PollGrace })
 	return r
 }
 
 // scheduleLimiter schedules an expiry check for when the bucket will be full or, if there are waiters,
 // when the first may time out. It never postpones an existing check, so most requests do not update
 // the index. The caller must have called refreshLimiter.
-func (e *Engine) scheduleLimiter(r *keyedRecord) {
+func (rl *rateLimiter) scheduleLimiter(r *keyedRecord) {
 	at := MaxLogTime
 	if len(r.waiters) == 0 {
-		at = expiryAfter(e.time, r.bucket.RefillTime())
+		at = expiryAfter(rl.time, r.bucket.RefillTime())
 	} else {
 		for i := range r.waiters {
 			at = min(at, r.waiters[i].pollAt)
@@ -387,17 +394,17 @@ func (e *Engine) scheduleLimiter(r *keyedRecord) {
 		at = expiryAfter(at, PollGrace)
 	}
 	if r.expires == 0 || at < r.expires {
-		e.setExpiry(r, at)
+		rl.setExpiry(r, at)
 	}
 }
 
 // expireLimiter deletes a limiter if it is full and has no waiters, and reschedules it otherwise.
-func (e *Engine) expireLimiter(r *keyedRecord) {
-	r = e.refreshLimiter(r)
+func (rl *rateLimiter) expireLimiter(r *keyedRecord) {
+	r = rl.refreshLimiter(r)
 	if r.bucket.InUse() == 0 && len(r.waiters) == 0 {
-		e.deleteRecord(r)
+		rl.deleteRecord(r)
 		return
 	}
-	e.setExpiry(r, 0)
-	e.scheduleLimiter(r)
+	rl.setExpiry(r, 0)
+	rl.scheduleLimiter(r)
 }

@@ -31,19 +31,19 @@ type rateWaiter struct {
 
 func anyRateWaiter(*rateWaiter) bool { return true }
 
-func (e *Engine) countRateWaiter(w *rateWaiter, delta int) {
-	u := e.userOf(w.principal)
+func (rs *recordStore) countRateWaiter(w *rateWaiter, delta int) {
+	u := rs.usage.userOf(w.principal)
 	u.rateWaiters += delta
-	e.rateWaiters += delta
-	e.forgetUser(u)
+	rs.rateWaiters += delta
+	rs.usage.forgetUser(u)
 }
 
 // dropRateWaiters removes the matching waiters. r must be writable.
-func (e *Engine) dropRateWaiters(r *keyedRecord, matches func(*rateWaiter) bool) {
+func (rs *recordStore) dropRateWaiters(r *keyedRecord, matches func(*rateWaiter) bool) {
 	kept := 0
 	for i := range r.waiters {
 		if matches(&r.waiters[i]) {
-			e.countRateWaiter(&r.waiters[i], -1)
+			rs.countRateWaiter(&r.waiters[i], -1)
 			continue
 		}
 		if kept != i {
@@ -58,12 +58,12 @@ func (e *Engine) dropRateWaiters(r *keyedRecord, matches func(*rateWaiter) bool)
 }
 
 // leaveRateQueue dequeues a request and returns its arrival number, or 0 if it was not queued.
-func (e *Engine) leaveRateQueue(demands []demand, id requestID) (arrival uint64) {
+func (rl *rateLimiter) leaveRateQueue(demands []demand, id requestID) (arrival uint64) {
 	for _, d := range demands {
 		if d.record == nil {
 			continue
 		}
-		e.dropRateWaiters(d.record, func(w *rateWaiter) bool {
+		rl.dropRateWaiters(d.record, func(w *rateWaiter) bool {
 			if w.request == id {
 				arrival = w.arrival
 			}
@@ -75,14 +75,14 @@ func (e *Engine) leaveRateQueue(demands []demand, id requestID) (arrival uint64)
 
 // costAhead returns the total cost of the waiters queued ahead of the given arrival number. Use 0 for
 // a new request. r may be nil.
-func (e *Engine) costAhead(r *keyedRecord, arrival uint64) (cost uint64) {
+func (rl *rateLimiter) costAhead(r *keyedRecord, arrival uint64) (cost uint64) {
 	if r == nil || len(r.waiters) == 0 {
 		return 0
 	}
 	// The bucket is full but the first waiter is not due to poll yet, because the waiters ahead of it
 	// left early. Let new requests use the spare permits. Otherwise, no request would ever succeed if
 	// all callers time out before their next poll.
-	if arrival == 0 && r.bucket.InUse() == 0 && r.waiters[0].pollAt > e.time {
+	if arrival == 0 && r.bucket.InUse() == 0 && r.waiters[0].pollAt > rl.time {
 		return 0
 	}
 	for i := 0; i < len(r.waiters) && (arrival == 0 || r.waiters[i].arrival < arrival); i++ {
@@ -93,32 +93,32 @@ func (e *Engine) costAhead(r *keyedRecord, arrival uint64) (cost uint64) {
 
 // joinRateQueue queues a request on the limiter that blocks it, if there is capacity, and returns the
 // time until the next poll. turn is the estimated wait. Only w.request and w.arrival need to be set.
-func (e *Engine) joinRateQueue(u *user, d *demand, w rateWaiter, turn time.Duration, wait Waiting) time.Duration {
+func (rl *rateLimiter) joinRateQueue(u *user, d *demand, w rateWaiter, turn time.Duration, wait Waiting) time.Duration {
 	latest := MaxPollInterval
 	if wait != WaitForever {
 		latest = min(latest, time.Duration(wait))
 	}
-	r, limit := d.record, limitFor(d.Key != "", e.limits.RateWaiters())
+	r, limit := d.record, limitFor(d.Key != "", rl.limits.RateWaiters())
 	if len(r.waiters) >= MaxRateWaiters || w.arrival == 0 &&
-		e.exceeded(u.permissions, limitRateWaiters, limit, e.rateWaiters+1, u.rateWaiters+1) != nil {
+		rl.entry.exceeded(u.permissions, limitRateWaiters, limit, rl.rateWaiters+1, u.rateWaiters+1) != nil {
 		return min(max(turn, overflowPoll), latest)
 	}
 	var backoff time.Duration
 	if d.ahead+d.Cost > d.Burst {
 		// This request cannot succeed until earlier waiters poll. Back off to avoid busy polling if the first waiter
 		// has crashed. Use only a fraction of its delay, because backing off makes this waiter late too.
-		backoff = min(e.time.Sub(r.waiters[0].pollAt)/4, maxStallBackoff, latest)
+		backoff = min(rl.time.Sub(r.waiters[0].pollAt)/4, maxStallBackoff, latest)
 	}
 	if w.arrival == 0 {
-		e.lastArrival++
-		w.arrival = e.lastArrival
+		rl.lastArrival++
+		w.arrival = rl.lastArrival
 	}
 	poll := min(turn, latest)
 	w.principal = u.Principal
 	w.cost = d.Cost
-	w.pollAt = logtime.Add(e.time, poll)
+	w.pollAt = logtime.Add(rl.time, poll)
 	i, _ := slices.BinarySearchFunc(r.waiters, w, func(a, b rateWaiter) int { return cmp.Compare(a.arrival, b.arrival) })
 	r.waiters = slices.Insert(r.waiters, i, w)
-	e.countRateWaiter(&w, 1)
+	rl.countRateWaiter(&w, 1)
 	return max(poll, backoff)
 }

@@ -45,42 +45,42 @@ func (x *receiptIndex) removeOldest(id requestID) {
 	}
 }
 
-func (e *Engine) rateReceiptOf(id requestID) *rateReceipt {
-	number, found := e.rateReceiptIndex.newer[id]
+func (rl *rateLimiter) rateReceiptOf(id requestID) *rateReceipt {
+	number, found := rl.rateReceiptIndex.newer[id]
 	if !found {
-		number, found = e.rateReceiptIndex.older[id]
+		number, found = rl.rateReceiptIndex.older[id]
 	}
 	if !found {
 		return nil
 	}
-	return e.rateReceipts.At(number)
+	return rl.rateReceipts.At(number)
 }
 
-func (e *Engine) keepRateReceipt(r rateReceipt) {
-	u := e.userOf(r.principal)
+func (rl *rateLimiter) keepRateReceipt(r rateReceipt) {
+	u := rl.usage.userOf(r.principal)
 	u.rateReceipts++
 	r.principal = u.Principal // reuse the user's copy of the string to save memory
-	e.rateReceiptIndex.add(r.request, e.rateReceipts.Push(r))
-	e.digest.sum += e.rateReceiptSum(&r)
+	rl.rateReceiptIndex.add(r.request, rl.rateReceipts.Push(r))
+	rl.digest.sum += rl.rateReceiptSum(&r)
 }
 
 // forgetRateReceipts deletes expired receipts, at most MaxBatchCommands per log entry.
-func (e *Engine) forgetRateReceipts() {
-	for range min(e.rateReceipts.Len(), MaxBatchCommands) {
-		r := e.rateReceipts.Oldest()
-		if e.time.Sub(r.at) < ReceiptsKept {
+func (rl *rateLimiter) forgetRateReceipts() {
+	for range min(rl.rateReceipts.Len(), MaxBatchCommands) {
+		r := rl.rateReceipts.Oldest()
+		if rl.time.Sub(r.at) < ReceiptsKept {
 			return
 		}
-		e.rateReceipts.Pop()
-		e.rateReceiptIndex.removeOldest(r.request)
-		e.digest.sum -= e.rateReceiptSum(r)
-		u := e.users[r.principal]
+		rl.rateReceipts.Pop()
+		rl.rateReceiptIndex.removeOldest(r.request)
+		rl.digest.sum -= rl.rateReceiptSum(r)
+		u := rl.usage.users[r.principal]
 		u.rateReceipts--
-		e.forgetUser(u)
+		rl.usage.forgetUser(u)
 	}
 }
 
-func (e *Engine) rateReceiptSum(r *rateReceipt) uint64 {
-	e.scratch = writer(e.scratch[:0]).rateReceipt(r).data
-	return fingerprint.Of(seedRateReceipt, e.scratch)
+func (rl *rateLimiter) rateReceiptSum(r *rateReceipt) uint64 {
+	rl.digest.scratch = writer(rl.digest.scratch[:0]).rateReceipt(r).data
+	return fingerprint.Of(seedRateReceipt, rl.digest.scratch)
 }

@@ -34,47 +34,54 @@ func rejectionReceipt(r *Rejected) receipt {
 	return receipt{reason: r.Reason, endReason: r.EndReason, permission: r.Permission, quota: r.Quota, limit: r.Limit, path: r.Path}
 }
 
-func (e *Engine) rejectionIn(r receipt) Result {
+func (es *entryState) rejectionIn(r receipt) Result {
 	cause := Cause{EndReason: r.endReason, Permission: r.permission, Quota: r.quota, Limit: r.limit, Path: r.path}
-	return &Rejected{Reason: r.reason, Detail: detailForLease(r.reason, cause), Cause: cause, Position: e.position()}
+	return &Rejected{Reason: r.reason, Detail: detailForLease(r.reason, cause), Cause: cause, Position: es.position()}
 }
 
 // rejectAgain replays a cached rejection. The original cause may no longer apply, so the message
 // explains that the response is cached.
-func (e *Engine) rejectAgain(r receipt) Result {
-	rejection := e.rejectionIn(r).(*Rejected)
+func (es *entryState) rejectAgain(r receipt) Result {
+	rejection := es.rejectionIn(r).(*Rejected)
 	if r.reason != ReasonLeaseEnded && r.reason != ReasonTimedOut {
 		rejection.Detail += " (this is the cached response for this secret; use a new secret to try again)"
 	}
 	return rejection
 }
 
-func (e *Engine) receiptOf(hash [32]byte) (receipt, bool) {
-	number, found := e.receiptByHash[hash]
+// receiptStore keeps the receipts of lease and key requests for ReceiptsKept.
+type receiptStore struct {
+	storeDeps
+	// receiptByHash maps a secret hash to the sequence number of its entry in the receipts queue.
+	receiptByHash map[[32]byte]uint64
+}
+
+func (rs *receiptStore) receiptOf(hash [32]byte) (receipt, bool) {
+	number, found := rs.receiptByHash[hash]
 	if !found {
 		return receipt{}, false
 	}
-	return *e.receipts.At(number), true
+	return *rs.receipts.At(number), true
 }
 
 // userWithCapacity returns the user for principal, or a rejection if the additional bytes would exceed
 // its memory limit. On success, the caller must charge the memory to the user.
-func (e *Engine) userWithCapacity(principal string, more int) (*user, Result) {
-	u := e.userOf(principal)
-	e.refreshPermissions(u)
-	rejection := e.exceeded(u.permissions, limitMemory, e.limits.Memory(), e.memory+more, u.Memory+more)
+func (rs *receiptStore) userWithCapacity(principal string, more int) (*user, Result) {
+	u := rs.usage.userOf(principal)
+	rs.refreshPermissions(u)
+	rejection := rs.entry.exceeded(u.permissions, limitMemory, rs.limits.Memory(), rs.usage.memory+more, u.Memory+more)
 	if rejection != nil {
-		e.forgetUser(u)
+		rs.usage.forgetUser(u)
 	}
 	return u, rejection
 }
 
 // addReceipt stores a receipt for which no memory has been reserved. It returns a rejection if the
 // memory limit has been reached.
-func (e *Engine) addReceipt(hash [32]byte, principal string, r receipt) Result {
-	u, rejection := e.userWithCapacity(principal, r.memory())
+func (rs *receiptStore) addReceipt(hash [32]byte, principal string, r receipt) Result {
+	u, rejection := rs.userWithCapacity(principal, r.memory())
 	if rejection == nil {
-		e.keepReceipt(e.time, hash, u, r)
+		rs.keepReceipt(rs.time, hash, u, r)
 	}
 	return rejection
 }
@@ -85,18 +92,18 @@ func (r receipt) memory() int {
 	return receiptBytes * (1 + (len(r.limit)+len(r.path))/(receiptBytes/2))
 }
 
-func (e *Engine) keepReceipt(at LogTime, hash [32]byte, u *user, r receipt) {
-	if _, used := e.receiptByHash[hash]; used {
-		e.forgetUser(u)
+func (rs *receiptStore) keepReceipt(at LogTime, hash [32]byte, u *user, r receipt) {
+	if _, used := rs.receiptByHash[hash]; used {
+		rs.usage.forgetUser(u)
 		return // duplicate hashes can occur only in a hand-crafted log
 	}
 	r.at = at
 	r.hash = hash
 	r.principal = u.Principal
-	e.receiptByHash[hash] = e.receipts.Push(r)
-	e.digest.sum += e.receiptSum(&r)
+	rs.receiptByHash[hash] = rs.receipts.Push(r)
+	rs.digest.sum += rs.receiptSum(&r)
 	u.receipts++
-	e.charge(u, 0, r.memory())
+	rs.usage.charge(u, 0, r.memory())
 }
 
 // HasOldReceipts reports whether applying an entry at time now would free expired receipts.
@@ -106,25 +113,25 @@ func (e *Engine) HasOldReceipts(now LogTime) bool {
 
 // forgetReceipts deletes expired receipts, at most MaxBatchCommands per log entry. Receipt expiry does
 // not trigger a Tick, so an idle cluster retains them.
-func (e *Engine) forgetReceipts() {
-	for range min(e.receipts.Len(), MaxBatchCommands) {
-		r := e.receipts.Oldest()
-		if e.time.Sub(r.at) < ReceiptsKept {
+func (rs *receiptStore) forgetReceipts() {
+	for range min(rs.receipts.Len(), MaxBatchCommands) {
+		r := rs.receipts.Oldest()
+		if rs.time.Sub(r.at) < ReceiptsKept {
 			return
 		}
-		e.receipts.Pop()
-		delete(e.receiptByHash, r.hash)
-		e.digest.sum -= e.receiptSum(r)
-		u := e.users[r.principal]
+		rs.receipts.Pop()
+		delete(rs.receiptByHash, r.hash)
+		rs.digest.sum -= rs.receiptSum(r)
+		u := rs.usage.users[r.principal]
 		u.receipts--
-		e.charge(u, 0, -r.memory())
-		e.forgetUser(u)
+		rs.usage.charge(u, 0, -r.memory())
+		rs.usage.forgetUser(u)
 	}
 }
 
-func (e *Engine) receiptSum(r *receipt) uint64 {
-	e.scratch = appendReceipt(e.scratch[:0], r)
-	return fingerprint.Of(seedReceipt, e.scratch)
+func (rs *receiptStore) receiptSum(r *receipt) uint64 {
+	rs.digest.scratch = appendReceipt(rs.digest.scratch[:0], r)
+	return fingerprint.Of(seedReceipt, rs.digest.scratch)
 }
 
 func (x codec) receipt(r *receipt) codec {
@@ -134,16 +141,16 @@ func (x codec) receipt(r *receipt) codec {
 
 func appendReceipt(dst []byte, r *receipt) []byte { return writer(dst).receipt(r).data }
 
-func (e *Engine) restoreReceipts(s *snapshotReader, count uint64) (valid bool) {
+func (rs restorer) restoreReceipts(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		var r receipt
 		if !reader(s.record(seedReceipt)).receipt(&r).done() {
 			return false
 		}
-		if _, twice := e.receiptByHash[r.hash]; twice {
+		if _, twice := rs.receiptStore.receiptByHash[r.hash]; twice {
 			return false
 		}
-		e.keepReceipt(r.at, r.hash, e.userOf(r.principal), r)
+		rs.receiptStore.keepReceipt(r.at, r.hash, rs.userOf(r.principal), r)
 	}
 	return true
 }

@@ -67,56 +67,65 @@ func (k expiryKey) compare(l expiryKey) int {
 	return k.key.compare(l.key)
 }
 
-// insertRecord adds a record, which remains writable afterward.
-func (e *Engine) insertRecord(r *keyedRecord) {
-	r.generation = e.generation
-	e.digest.keyed(r)
-	e.indexRecord(r)
+// recordStore adds, changes and deletes keyed records, and keeps their indexes and charges up to date.
+// rateLimiter and runRecords implement the commands on top of it.
+type recordStore struct {
+	storeDeps
+	// expiries indexes keyed records by expiry time. running indexes active runs by grant token.
+	expiries cow.Tree[expiryKey, struct{}]
+	running  map[Token]RecordKey
 }
 
-func (e *Engine) indexRecord(r *keyedRecord) {
-	u := e.userOf(r.principal)
+// insertRecord adds a record, which remains writable afterward.
+func (rs *recordStore) insertRecord(r *keyedRecord) {
+	r.generation = rs.generation
+	rs.digest.keyed(r)
+	rs.indexRecord(r)
+}
+
+func (rs *recordStore) indexRecord(r *keyedRecord) {
+	u := rs.usage.userOf(r.principal)
 	r.principal = u.Principal // reuse the user's copy of the string to save memory
 	*u.recordsOf(r.key.Kind)++
-	cow.Insert(&e.records, e.generation, r.key, r)
+	cow.Insert(&rs.records, rs.generation, r.key, r)
 	if r.expires != 0 {
-		cow.Insert(&e.expiries, 0, expiryKey{r.expires, r.key}, struct{}{})
+		cow.Insert(&rs.expiries, 0, expiryKey{r.expires, r.key}, struct{}{})
 	}
 	for i := range r.waiters {
-		e.countRateWaiter(&r.waiters[i], 1)
+		rs.countRateWaiter(&r.waiters[i], 1)
 	}
 	if r.isRunning() {
-		e.running[r.run.Token] = r.key
+		rs.running[r.run.Token] = r.key
 	}
 }
 
 // touchRecord returns a writable version of r. The caller must use the result instead of r.
-func (e *Engine) touchRecord(r *keyedRecord) *keyedRecord {
-	if r.generation != e.generation {
+func (rs *recordStore) touchRecord(r *keyedRecord) *keyedRecord {
+	if r.generation != rs.generation {
 		r = new(*r)
-		r.generation = e.generation
+		r.generation = rs.generation
 		r.waiters = slices.Clone(r.waiters)
 		if r.run != nil {
 			r.run = new(*r.run)
 		}
-		cow.Replace(&e.records, e.generation, r.key, r)
+		cow.Replace(&rs.records, rs.generation, r.key, r)
 	}
-	e.digest.keyed(r)
+	rs.digest.keyed(r)
 	return r
 }
 
-func (e *Engine) deleteRecord(r *keyedRecord) {
-	r = e.touchRecord(r)
-	e.setExpiry(r, 0)
-	e.dropRateWaiters(r, anyRateWaiter)
+func (rs *recordStore) deleteRecord(r *keyedRecord) {
+	r = rs.touchRecord(r)
+	rs.setExpiry(r, 0)
+	rs.dropRateWaiters(r, anyRateWaiter)
 	if r.isRunning() {
-		delete(e.running, r.run.Token)
+		delete(rs.running, r.run.Token)
 	}
-	cow.Delete(&e.records, e.generation, r.key)
-	e.digest.dropKeyed(r)
-	u := e.users[r.principal]
+	cow.Delete(&rs.records, rs.generation, r.key)
+	rs.digest.dropKeyed(r)
+	u := rs.usage.users[r.principal]
 	*u.recordsOf(r.key.Kind)--
-	e.forgetUser(u)
+	rs.usage.forgetUser(u)
 }
 
 // recordsOf returns the user's usage counter for the given kind of record. RecordFloor shares the
@@ -146,31 +155,31 @@ func (st *state) countRecords(kinds []RecordKind, spans ...authz.Span) (n int) {
 
 // caller returns the usage, permissions and quota for a sessionless command's principal. The result is
 // read-only because it may be a temporary value.
-func (e *Engine) caller(principal string) *user {
-	u := e.users[principal]
+func (rs *recordStore) caller(principal string) *user {
+	u := rs.usage.users[principal]
 	if u == nil {
 		u = &user{Usage: Usage{Principal: principal}}
 	}
-	e.refreshPermissions(u)
+	rs.refreshPermissions(u)
 	return u
 }
 
 // admitCaller checks that the caller of a sessionless command has the required permission, and that
 // this cluster serves the paths.
-func (e *Engine) admitCaller(u *user, needs authz.Permissions, uses ...use) Result {
+func (rs *recordStore) admitCaller(u *user, needs authz.Permissions, uses ...use) Result {
 	for _, used := range uses {
 		if !u.permissions.May(needs, used.path) {
-			return e.permissionDenied(needs, used.path)
+			return rs.entry.permissionDenied(needs, used.path)
 		}
 	}
-	if e.federation == nil {
+	if rs.federation == nil {
 		return nil
 	}
-	rejection := e.rejectUses(uses)
+	rejection := rs.rejectUses(uses)
 	if rejection == nil {
 		return nil
 	}
-	rejection.Position = e.position()
+	rejection.Position = rs.entry.position()
 	return rejection
 }
 
@@ -194,21 +203,21 @@ var (
 )
 
 // checkRecordCapacity returns a rejection if adding one record per path would exceed a limit or quota.
-func (e *Engine) checkRecordCapacity(u *user, b *recordBudget, used int, paths ...string) Result {
+func (rs *recordStore) checkRecordCapacity(u *user, b *recordBudget, used int, paths ...string) Result {
 	own := int(*u.recordsOf(b.kinds[0])) + len(paths)
-	if rejection := e.exceeded(u.permissions, b.name, b.limit(e.limits), used+len(paths), own); rejection != nil || e.acl == nil {
+	if rejection := rs.entry.exceeded(u.permissions, b.name, b.limit(rs.limits), used+len(paths), own); rejection != nil || rs.acl == nil {
 		return rejection
 	}
 	if quota := b.quota(u.quota); quota != 0 && own > int(quota) {
-		return e.quotaReached(quota, b.name+" of this principal")
+		return rs.entry.quotaReached(quota, b.name+" of this principal")
 	}
 	added := map[string]int{}
 	for _, path := range paths {
 		namespace := lockpath.Namespace(path)
 		added[namespace]++
-		quota := b.quota(e.acl.QuotaIn(namespace))
-		if quota != 0 && e.countRecords(b.kinds, authz.Spans(namespace)...)+added[namespace] > int(quota) {
-			return e.quotaReached(quota, b.name+" in "+namespace)
+		quota := b.quota(rs.acl.QuotaIn(namespace))
+		if quota != 0 && rs.countRecords(b.kinds, authz.Spans(namespace)...)+added[namespace] > int(quota) {
+			return rs.entry.quotaReached(quota, b.name+" in "+namespace)
 		}
 	}
 	return nil
@@ -222,28 +231,28 @@ func expiryAfter(t LogTime, d time.Duration) LogTime {
 }
 
 // setExpiry changes a record's expiry time. r must be writable.
-func (e *Engine) setExpiry(r *keyedRecord, at LogTime) {
+func (rs *recordStore) setExpiry(r *keyedRecord, at LogTime) {
 	if r.expires != 0 {
-		cow.Delete(&e.expiries, 0, expiryKey{r.expires, r.key})
+		cow.Delete(&rs.expiries, 0, expiryKey{r.expires, r.key})
 	}
 	r.expires = at
 	if at != 0 {
-		cow.Insert(&e.expiries, 0, expiryKey{at, r.key}, struct{}{})
+		cow.Insert(&rs.expiries, 0, expiryKey{at, r.key}, struct{}{})
 	}
 }
 
 // expireRecords examines at most Limits.DuePerEntry records whose expiry has passed.
 func (e *Engine) expireRecords() {
 	for range e.limits.DuePerEntry {
-		due, _, found := cow.Min(&e.expiries)
+		due, _, found := cow.Min(&e.recordStore.expiries)
 		if !found || due.at > e.time {
 			return
 		}
 		r, _ := cow.Get(&e.records, due.key)
 		if r.key.Kind == RecordLimiter {
-			e.expireLimiter(r)
+			e.rateLimiter.expireLimiter(r)
 		} else {
-			e.expireRun(r)
+			e.runRecords.expireRun(r)
 		}
 	}
 }

@@ -96,10 +96,10 @@ func (v *CopiedValue) checkRecord() error {
 }
 
 // checkCopiedRecords rejects a batch of copied records if storing them would exceed the cluster's limits.
-func (e *Engine) checkCopiedRecords(page []CopiedValue) Result {
-	limiters, runs := e.recordTotals()
+func (rs *recordStore) checkCopiedRecords(page []CopiedValue) Result {
+	limiters, runs := rs.recordTotals()
 	for i := range page {
-		switch _, found := cow.Get(&e.records, page[i].key()); {
+		switch _, found := cow.Get(&rs.records, page[i].key()); {
 		case found || !page[i].hasRecord():
 		case page[i].Kind == RecordLimiter:
 			limiters++
@@ -108,19 +108,19 @@ func (e *Engine) checkCopiedRecords(page []CopiedValue) Result {
 		}
 	}
 	switch {
-	case uint64(limiters) > e.limits.Limiters():
-		return e.exhausted(limitLimiters)
-	case uint64(runs) > e.limits.Runs():
-		return e.exhausted(limitRuns)
+	case uint64(limiters) > rs.limits.Limiters():
+		return rs.entry.exhausted(limitLimiters)
+	case uint64(runs) > rs.limits.Runs():
+		return rs.entry.exhausted(limitRuns)
 	default:
 		return nil
 	}
 }
 
 // putCopiedRecord replaces or deletes a keyed record.
-func (e *Engine) putCopiedRecord(v *CopiedValue) {
-	if old, found := cow.Get(&e.records, v.key()); found {
-		e.deleteRecord(old)
+func (rs *recordStore) putCopiedRecord(v *CopiedValue) {
+	if old, found := cow.Get(&rs.records, v.key()); found {
+		rs.deleteRecord(old)
 	}
 	if !v.hasRecord() {
 		return
@@ -128,14 +128,14 @@ func (e *Engine) putCopiedRecord(v *CopiedValue) {
 	r := &keyedRecord{key: v.key(), principal: v.Principal, floor: v.Floor}
 	switch v.Kind {
 	case RecordLimiter:
-		r.limiter = limiter{bucket: *v.Bucket, updated: e.time}
-		r.expires = expiryAfter(e.time, r.bucket.RefillTime())
+		r.limiter = limiter{bucket: *v.Bucket, updated: rs.time}
+		r.expires = expiryAfter(rs.time, r.bucket.RefillTime())
 	case RecordRun:
 		r.run = &attempt{Run: *v.Run, nonceHash: v.NonceHash}
 		if v.ExpiresIn != 0 {
-			r.expires = expiryAfter(e.time, v.ExpiresIn)
+			r.expires = expiryAfter(rs.time, v.ExpiresIn)
 		}
 	case RecordFloor:
 	}
-	e.insertRecord(r)
+	rs.insertRecord(r)
 }

@@ -37,12 +37,12 @@ const (
 )
 
 // reject returns a rejection with the standard message for reason.
-func (e *Engine) reject(reason Reason) *Rejected {
-	return e.rejectWith(reason, Cause{})
+func (es *entryState) reject(reason Reason) *Rejected {
+	return es.rejectWith(reason, Cause{})
 }
 
-func (e *Engine) rejectWith(reason Reason, cause Cause) *Rejected {
-	return &Rejected{Reason: reason, Detail: detail(reason, cause), Cause: cause, Position: e.position()}
+func (es *entryState) rejectWith(reason Reason, cause Cause) *Rejected {
+	return &Rejected{Reason: reason, Detail: detail(reason, cause), Cause: cause, Position: es.position()}
 }
 
 // hasCustomDetail reports whether rejections with this reason carry a free-form Detail. The text cannot be
@@ -52,14 +52,14 @@ func (r Reason) hasCustomDetail() bool {
 }
 
 // invalid rejects a command that is invalid in the current state.
-func (e *Engine) invalid(what string) *Rejected {
-	return &Rejected{Reason: ReasonInvalid, Detail: what, Position: e.position()}
+func (es *entryState) invalid(what string) *Rejected {
+	return &Rejected{Reason: ReasonInvalid, Detail: what, Position: es.position()}
 }
 
 // exhausted rejects a request that would exceed the named limit.
-func (e *Engine) exhausted(limit string) *Rejected {
+func (es *entryState) exhausted(limit string) *Rejected {
 	testprobe.Reached(testprobe.EngineReachedALimit)
-	rejection := e.rejectWith(ReasonResourceExhausted, Cause{Limit: limit})
+	rejection := es.rejectWith(ReasonResourceExhausted, Cause{Limit: limit})
 	rejection.RetryAfter = RetryHint
 	return rejection
 }

@@ -73,7 +73,7 @@ func (e *Engine) Renew(epoch uint64, keepLeases time.Duration) (*View, error) {
 	}
 	e.usedLocks = e.countUsedLocks()
 	for _, r := range cow.All(&e.records) {
-		e.dropRateWaiters(r, anyRateWaiter)
+		e.recordStore.dropRateWaiters(r, anyRateWaiter)
 	}
 	e.waiting = cow.New[WaiterID, *waiter](cmp.Compare[WaiterID])
 	e.inner = cow.New[innerKey, *waiter](innerKey.compare)

@@ -10,8 +10,8 @@ import (
 // cached, because they have no effect and recur for as long as their cause persists.
 func (e *Engine) request(c Command) Result {
 	header := c.header()
-	e.scratch = appendIdentity(e.scratch[:0], c)
-	fingerprint := fingerprint.Of(uint64(c.Kind()), e.scratch) | 1 // set a bit so that it never equals anyRequest
+	e.buffers.encoded = appendIdentity(e.buffers.encoded[:0], c)
+	fingerprint := fingerprint.Of(uint64(c.Kind()), e.buffers.encoded) | 1 // set a bit so that it never equals anyRequest
 	s, response := e.admit(header, fingerprint)
 	if response != nil {
 		return response

@@ -61,7 +61,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 			return nil, fmt.Errorf("%w: access control list", ErrCorrupt)
 		}
 	}
-	e := newEngine(st)
+	e := restorer{newEngine(st)}
 	for i := range counts.left {
 		if err := e.restoreLeftover(s.record(seedLeft)); err != nil {
 			return nil, fmt.Errorf("leftover %d of %d: %w", i+1, counts.left, err)
@@ -103,8 +103,11 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if err := e.checkAll(remaining); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	return e, nil
+	return e.Engine, nil
 }
+
+// restorer fills a new engine with the records of a snapshot and rebuilds its indexes.
+type restorer struct{ *Engine }
 
 // check validates a decoded snapshot header.
 func (st *state) check() error {
@@ -126,84 +129,84 @@ func (r round) valid(st *state) bool {
 	return r.next <= st.lastWaiter+1 && (r.again == 0 || r.again < r.next)
 }
 
-func (e *Engine) restorePendingChecks(s *snapshotReader, count uint64) (valid bool) {
+func (rs restorer) restorePendingChecks(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		var d pendingCheck
 		var r round
 		if !reader(s.record(seedPendingCheck)).pendingCheck(&d, &r).done() {
 			return false
 		}
-		if last, _, some := cow.Max(&e.pendingChecks); r.next == 0 || some && last.compare(d) >= 0 {
+		if last, _, some := cow.Max(&rs.pendingChecks); r.next == 0 || some && last.compare(d) >= 0 {
 			return false
 		}
-		e.setPendingCheck(d, r)
+		rs.detector.setPendingCheck(d, r)
 	}
 	return true
 }
 
-func (e *Engine) restoreSession(data []byte, share uint64) error {
+func (rs restorer) restoreSession(data []byte, share uint64) error {
 	s := &session{own: &emptySessionIndex}
 	if !reader(data).sessionRecord(s).done() {
 		return ErrCorrupt
 	}
-	if last, _, some := cow.Max(&e.sessions); some && last >= s.id {
+	if last, _, some := cow.Max(&rs.sessions); some && last >= s.id {
 		return fmt.Errorf("%w: sessions %d and %d out of order", ErrCorrupt, last, s.id)
 	}
-	if _, taken := e.secretsOf(s)[s.secretHash]; taken {
+	if _, taken := rs.secretsOf(s)[s.secretHash]; taken {
 		return fmt.Errorf("%w: two sessions have the same secret", ErrCorrupt)
 	}
-	s.generation = e.generation
+	s.generation = rs.generation
 	s.sum = share
-	e.digest.sum += share
-	s.user = e.userOf(s.client.Principal)
+	rs.digest.sum += share
+	s.user = rs.userOf(s.client.Principal)
 	memory := len(s.endedWaits) * outcomeBytes
 	for i := range s.replies {
 		memory += memoryOf(s.replies[i].result)
 	}
-	e.keeps(s, memory)
-	s.client = e.sharedClient(s.client)
-	cow.Insert(&e.sessions, e.generation, s.id, s)
+	rs.keeps(s, memory)
+	s.client = rs.sharedClient(s.client)
+	cow.Insert(&rs.sessions, rs.generation, s.id, s)
 	if s.lease != nil {
-		e.indexLease(s)
+		rs.indexLease(s)
 		return nil
 	}
 	s.user.Sessions++
-	e.bySecret[s.secretHash] = s.id
+	rs.bySecret[s.secretHash] = s.id
 	if s.state == SessionExpired {
-		cow.Insert(&e.ending, 0, s.id, struct{}{})
+		cow.Insert(&rs.ending, 0, s.id, struct{}{})
 	}
 	return nil
 }
 
 // restoreLeftover restores the record of which principal a leftover is charged to. It must run before
 // the resource itself is restored.
-func (e *Engine) restoreLeftover(data []byte) error {
+func (rs restorer) restoreLeftover(data []byte) error {
 	var l Leftover
 	var principal string
 	if !reader(data).left(&l, &principal).done() {
 		return ErrCorrupt
 	}
-	if last, _, some := cow.Max(&e.left); some && last.compare(l) >= 0 {
+	if last, _, some := cow.Max(&rs.left); some && last.compare(l) >= 0 {
 		return fmt.Errorf("%w: %v and %v out of order", ErrCorrupt, last, l)
 	}
-	e.addLeftover(l, e.userOf(principal))
+	rs.addLeftover(l, rs.userOf(principal))
 	return nil
 }
 
-func (e *Engine) restoreLock(data []byte) error {
+func (rs restorer) restoreLock(data []byte) error {
 	l := new(lock)
-	if !reader(data).lock(l).done() || l.requests() > int(e.limits.RequestsPerLock) {
+	if !reader(data).lock(l).done() || l.requests() > int(rs.limits.RequestsPerLock) {
 		return ErrCorrupt
 	}
-	if last, _, some := cow.Max(&e.locks); some && last >= l.path {
+	if last, _, some := cow.Max(&rs.locks); some && last >= l.path {
 		return fmt.Errorf("%w: locks %q and %q out of order", ErrCorrupt, last, l.path)
 	}
-	l.generation, l.sum = e.generation, lockFingerprint(&e.scratch, l, l.holdingsSum())
-	e.digest.sum += l.sum
-	e.insertLock(l)
-	e.countValue(l)
+	l.generation, l.sum = rs.generation, lockFingerprint(&rs.buffers.encoded, l, l.holdingsSum())
+	rs.digest.sum += l.sum
+	rs.insertLock(l)
+	rs.countValue(l)
 	for g := range l.holders.all() {
-		if err := e.restoreAbove(l.path, g.mode); err != nil {
+		if err := rs.restoreAbove(l.path, g.mode); err != nil {
 			return err
 		}
 	}
@@ -211,11 +214,11 @@ func (e *Engine) restoreLock(data []byte) error {
 		return nil
 	}
 	for _, c := range cow.All(&l.line.lockDelays) {
-		if e.deadlineTaken(c.Until, c.since) {
+		if rs.deadlineTaken(c.Until, c.since) {
 			return fmt.Errorf("%w: lock delay of token %d", ErrCorrupt, c.Token)
 		}
-		e.indexLockDelay(l, &c)
-		if err := e.restoreAbove(l.path, c.Mode); err != nil {
+		rs.indexLockDelay(l, &c)
+		if err := rs.restoreAbove(l.path, c.Mode); err != nil {
 			return err
 		}
 	}
@@ -223,12 +226,12 @@ func (e *Engine) restoreLock(data []byte) error {
 }
 
 // restoreAbove adds a grant's or lock delay's intent to its ancestors, which appear earlier in the snapshot.
-func (e *Engine) restoreAbove(path string, m Mode) error {
-	if !e.rulesOf(path).Hierarchy {
+func (rs restorer) restoreAbove(path string, m Mode) error {
+	if !rs.rulesOf(path).Hierarchy {
 		return nil
 	}
 	for up := range lockpath.Ancestors(path) {
-		l, found := e.findLock(up)
+		l, found := rs.findLock(up)
 		if !found {
 			return fmt.Errorf("%w: %q is in use, but %q has no record", ErrCorrupt, path, up)
 		}
@@ -239,13 +242,13 @@ func (e *Engine) restoreAbove(path string, m Mode) error {
 
 // restoreGrants indexes all grants in token order. Sessions and deadlines are stored in roughly the
 // same order, so this causes far fewer CPU cache misses than iterating by path.
-func (e *Engine) restoreGrants() error {
+func (rs restorer) restoreGrants() error {
 	type held struct {
 		token Token
 		lock  *lock
 	}
-	all := make([]held, 0, cow.Len(&e.locks))
-	for _, l := range cow.All(&e.locks) {
+	all := make([]held, 0, cow.Len(&rs.locks))
+	for _, l := range cow.All(&rs.locks) {
 		for g := range l.holders.all() {
 			all = append(all, held{g.token, l})
 		}
@@ -253,68 +256,68 @@ func (e *Engine) restoreGrants() error {
 	slices.SortFunc(all, func(a, b held) int { return cmp.Compare(a.token, b.token) })
 	for i, h := range all {
 		g, _ := h.lock.holders.get(h.token)
-		s, err := e.checkHolder(g)
+		s, err := rs.checkHolder(g)
 		switch {
 		case err != nil:
 			return fmt.Errorf("%w: lock %q: %w", ErrCorrupt, h.lock.path, err)
 		case i > 0 && all[i-1].token == g.token, s != nil && s.holdsAny(g.owner, h.lock.path):
 			return fmt.Errorf("%w: duplicate token %d", ErrCorrupt, g.token)
-		case e.deadlineTaken(g.terms().until, g.since()):
+		case rs.deadlineTaken(g.terms().until, g.since()):
 			return fmt.Errorf("%w: duplicate deadline for token %d", ErrCorrupt, g.token)
 		}
-		e.indexGrant(s, h.lock, g)
+		rs.indexGrant(s, h.lock, g)
 	}
 	return nil
 }
 
-func (e *Engine) restoreWaiter(data []byte, share uint64) error {
+func (rs restorer) restoreWaiter(data []byte, share uint64) error {
 	w := new(waiter)
 	if !reader(data).waiterRecord(w).done() {
 		return ErrCorrupt
 	}
-	s, found := cow.Get(&e.sessions, w.session)
-	if last, _, some := cow.Max(&e.waiting); !found || some && last >= w.id {
+	s, found := cow.Get(&rs.sessions, w.session)
+	if last, _, some := cow.Max(&rs.waiting); !found || some && last >= w.id {
 		return fmt.Errorf("%w: waiter %d is out of order (after %d), or its session %d is missing", ErrCorrupt, w.id, last, w.session)
 	}
-	if _, asked := cow.Get(&s.own.asked, w.sequence); asked || s.asks(w.owner) || e.deadlineTaken(w.deadline, w.since) {
+	if _, asked := cow.Get(&s.own.asked, w.sequence); asked || s.asks(w.owner) || rs.deadlineTaken(w.deadline, w.since) {
 		return fmt.Errorf("%w: duplicate waiter %d", ErrCorrupt, w.id)
 	}
 	if w.convert != 0 {
-		_, g, held := e.heldBy(s, w.owner, w.path())
+		_, g, held := rs.heldBy(s, w.owner, w.path())
 		if !held || g.token != w.convert {
 			return fmt.Errorf("%w: conversion %d refers to unknown token %d", ErrCorrupt, w.id, w.convert)
 		}
 		w.from = g.mode
 	}
-	w.places, w.sum = e.places(nil, w.requested), share
-	e.digest.sum += share
-	w.inside = e.insideOf(s, w)
+	w.places, w.sum = rs.places(nil, w.requested), share
+	rs.digest.sum += share
+	w.inside = rs.insideOf(s, w)
 	for _, p := range w.places {
-		l, found := cow.Get(&e.locks, p.path)
+		l, found := cow.Get(&rs.locks, p.path)
 		if want := w.wanted(p.path); !found || want != nil && want.Of != l.of {
 			return fmt.Errorf("%w: waiter %d is queued at %q, which has no matching record", ErrCorrupt, w.id, p.path)
 		}
-		l.enter(e.generation, w, p.mode)
+		l.enter(rs.generation, w, p.mode)
 	}
-	cow.Insert(&e.waiting, e.generation, w.id, w)
-	e.indexWaiter(s, w)
+	cow.Insert(&rs.waiting, rs.generation, w.id, w)
+	rs.indexWaiter(s, w)
 	return nil
 }
 
 // restoreStuck rebuilds the index of which lock blocks each waiter.
-func (e *Engine) restoreStuck() {
-	for _, w := range cow.All(&e.waiting) {
-		s, _ := cow.Get(&e.sessions, w.session)
-		slot, blocked := e.firstBlockedSlot(s, w)
-		e.stick(w, slot)
-		if !blocked && !w.parked && e.fit(s, w) { // grantable, but the last entry ran out of budget
-			e.getReady(w)
+func (rs restorer) restoreStuck() {
+	for _, w := range cow.All(&rs.waiting) {
+		s, _ := cow.Get(&rs.sessions, w.session)
+		slot, blocked := rs.firstBlockedSlot(s, w)
+		rs.stick(w, slot)
+		if !blocked && !w.parked && rs.fit(s, w) { // grantable, but the last entry ran out of budget
+			rs.getReady(w)
 		}
 	}
 }
 
-func (e *Engine) deadlineTaken(at LogTime, since Position) bool {
-	_, taken := cow.Get(&e.due, dueKey{at, since})
+func (rs restorer) deadlineTaken(at LogTime, since Position) bool {
+	_, taken := cow.Get(&rs.due, dueKey{at, since})
 	return taken && at != 0
 }
 

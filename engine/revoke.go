@@ -55,7 +55,7 @@ func (e *Engine) revocation(l *lock, g *grant, reason EndReason, by *Revoker) ui
 	s := e.holderOf(g)
 	cow.Insert(&s.growing().revocations, e.generation, number, g.token)
 	if reason.keepsAge() {
-		e.keepAge(s, g.owner, g.age)
+		s.keepAge(g.owner, g.age)
 	}
 	s.grantsChanged = e.emit(Event{
 		Kind: EventRevoking, Path: l.path, Session: g.session, Owner: g.owner, Mode: g.mode, Token: g.token,

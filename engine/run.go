@@ -157,37 +157,44 @@ func (c *DeleteRun) check() error {
 
 func (r *keyedRecord) isRunning() bool { return r != nil && r.run != nil && r.run.State == RunRunning }
 
-func (e *Engine) startRun(c *StartRun) Result {
-	u := e.caller(c.Principal)
+// runRecords executes run commands and maintains each job's history.
+type runRecords struct {
+	*recordStore
+	// reader is used to check that the caller holds the job's lock.
+	reader *lockReader
+}
+
+func (rr *runRecords) startRun(c *StartRun) Result {
+	u := rr.caller(c.Principal)
 	// This write is safe during a drain, because the range cannot be copied while the caller holds the lock.
-	if rejection := e.admitCaller(u, authz.Acquire, use{path: c.Path}); rejection != nil {
+	if rejection := rr.admitCaller(u, authz.Acquire, use{path: c.Path}); rejection != nil {
 		return rejection
 	}
-	if rejection := e.checkRunGrant(c.Principal, c.Path, c.Token); rejection != nil {
+	if rejection := rr.checkRunGrant(c.Principal, c.Path, c.Token); rejection != nil {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)
-	r, found := cow.Get(&e.records, key)
-	_, busy := e.running[c.Token]
+	r, found := cow.Get(&rr.records, key)
+	_, busy := rr.running[c.Token]
 	switch {
 	case r.isRunning() && r.run.nonceHash == c.NonceHash:
-		return &RunStarted{Run: r.run.Run, Position: e.position()}
+		return &RunStarted{Run: r.run.Run, Position: rr.entry.position()}
 	case found && !c.mayRepeat(r.run):
-		return e.alreadyRun(r)
+		return rr.alreadyRun(r)
 	case busy:
-		return e.reject(ReasonRunActive)
+		return rr.entry.reject(ReasonRunActive)
 	}
-	next := &keyedRecord{key: key, principal: c.Principal, run: &attempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, started: e.time}}
+	next := &keyedRecord{key: key, principal: c.Principal, run: &attempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, started: rr.time}}
 	if found {
 		next.principal, next.floor = r.principal, r.floor
 		next.run.Attempts += r.run.Attempts
-		e.deleteRecord(r)
-	} else if rejection := e.admitNewRun(u, next); rejection != nil {
+		rr.deleteRecord(r)
+	} else if rejection := rr.admitNewRun(u, next); rejection != nil {
 		return rejection
 	}
-	e.insertRecord(next)
-	e.reportRun(RunChange{Run: next.run.Run})
-	return &RunStarted{Run: next.run.Run, Position: e.position()}
+	rr.insertRecord(next)
+	rr.entry.reportRun(RunChange{Run: next.run.Run})
+	return &RunStarted{Run: next.run.Run, Position: rr.entry.position()}
 }
 
 // mayRepeat reports whether c may start another attempt after last. A new grant is required so that a delayed
@@ -197,94 +204,93 @@ func (c *StartRun) mayRepeat(last *attempt) bool {
 }
 
 // checkRunGrant returns a rejection unless token identifies a valid exclusive grant held by principal.
-func (e *Engine) checkRunGrant(principal, path string, token Token) Result {
-	if rejection := e.mayWrite(path, token); rejection != nil {
-		return rejection
+func (rr *runRecords) checkRunGrant(principal, path string, token Token) Result {
+	g, reason := rr.reader.checkWriteToken(path, token)
+	if reason != 0 {
+		return rr.entry.reject(reason)
 	}
-	l, _ := e.findLock(path)
-	g, _ := l.holders.get(token)
-	switch s, found := cow.Get(&e.sessions, g.session); {
+	switch s, found := cow.Get(&rr.sessions, g.session); {
 	case !found || s.client.Principal != principal || s.lost != 0:
-		return e.reject(ReasonNotHolder)
+		return rr.entry.reject(ReasonNotHolder)
 	case g.terms().revocation != 0:
-		return e.reject(ReasonRevoked)
+		return rr.entry.reject(ReasonRevoked)
 	default:
 		return nil
 	}
 }
 
-func (e *Engine) alreadyRun(r *keyedRecord) Result {
-	rejection := e.reject(ReasonAlreadyRun)
+func (rr *runRecords) alreadyRun(r *keyedRecord) Result {
+	rejection := rr.entry.reject(ReasonAlreadyRun)
 	rejection.Run = new(r.run.Run)
 	return rejection
 }
 
-func (e *Engine) finishRun(c *FinishRun) Result {
-	r, found := cow.Get(&e.records, runKey(c.Path, c.ID))
+func (rr *runRecords) finishRun(c *FinishRun) Result {
+	r, found := cow.Get(&rr.records, runKey(c.Path, c.ID))
 	// If the run has lost its lock, a move may already have copied its record, so the write must be
 	// rejected while the range is read-only.
 	late := found && r.run.State == RunUnfinished
-	if rejection := e.admitCaller(e.caller(c.Principal), authz.Acquire, use{path: c.Path, writes: late}); rejection != nil {
+	if rejection := rr.admitCaller(rr.caller(c.Principal), authz.Acquire, use{path: c.Path, writes: late}); rejection != nil {
 		return rejection
 	}
 	switch {
 	case !found || r.run.nonceHash != c.NonceHash || r.run.Principal != c.Principal:
-		return e.reject(ReasonRunUnknown)
+		return rr.entry.reject(ReasonRunUnknown)
 	case late || r.isRunning():
-		r = e.endRun(r, c.Outcome)
+		r = rr.endRun(r, c.Outcome)
 	case r.run.State != c.Outcome:
-		return e.alreadyRun(r)
+		return rr.alreadyRun(r)
 	}
-	return &RunFinished{Run: r.run.Run, Position: e.position()}
+	return &RunFinished{Run: r.run.Run, Position: rr.entry.position()}
 }
 
 // endRun sets the outcome of an active or unfinished run and returns its writable record.
-func (e *Engine) endRun(r *keyedRecord, state RunState) *keyedRecord {
-	r = e.touchRecord(r)
+func (rr *runRecords) endRun(r *keyedRecord, state RunState) *keyedRecord {
+	r = rr.touchRecord(r)
 	if r.isRunning() {
-		delete(e.running, r.run.Token)
-		r.run.DurationMs = uint64(e.time.Sub(r.run.started).Milliseconds())
+		delete(rr.running, r.run.Token)
+		r.run.DurationMs = uint64(rr.time.Sub(r.run.started).Milliseconds())
 	}
 	if r.run.RetentionMs != 0 {
-		e.setExpiry(r, expiryAfter(e.time, time.Duration(r.run.RetentionMs)*time.Millisecond))
+		rr.setExpiry(r, expiryAfter(rr.time, time.Duration(r.run.RetentionMs)*time.Millisecond))
 	}
 	r.run.State = state
-	e.reportRun(RunChange{Run: r.run.Run})
+	rr.entry.reportRun(RunChange{Run: r.run.Run})
 	return r
 }
 
 // interruptRun marks a grant's active run, if any, as unfinished. It is called when the grant or its
 // session ends.
-func (e *Engine) interruptRun(token Token) {
-	if key, found := e.running[token]; found {
-		r, _ := cow.Get(&e.records, key)
-		e.endRun(r, RunUnfinished)
+func (rr *runRecords) interruptRun(token Token) {
+	if key, found := rr.running[token]; found {
+		r, _ := cow.Get(&rr.records, key)
+		rr.endRun(r, RunUnfinished)
 	}
 }
 
-func (e *Engine) deleteRun(c *DeleteRun) Result {
-	if rejection := e.admitCaller(e.caller(c.Principal), authz.Force, use{path: c.Path, writes: true}); rejection != nil {
+func (rr *runRecords) deleteRun(c *DeleteRun) Result {
+	if rejection := rr.admitCaller(rr.caller(c.Principal), authz.Force, use{path: c.Path, writes: true}); rejection != nil {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)
-	switch r, found := cow.Get(&e.records, key); {
+	switch r, found := cow.Get(&rr.records, key); {
 	case c.ClearFloor:
-		e.clearFloor(c.Path, c.ID)
+		rr.clearFloor(c.Path, c.ID)
 	case c.Prune:
-		e.pruneRuns(key)
+		rr.pruneRuns(key)
 	case !found:
 	case r.run.Token != c.Token:
-		return e.reject(ReasonRunUnknown)
+		return rr.entry.reject(ReasonRunUnknown)
 	case r.isRunning():
-		return e.reject(ReasonRunActive)
+		return rr.entry.reject(ReasonRunActive)
 	default:
-		e.reportRun(RunChange{Run: r.run.Run, Deleted: true})
-		e.removeRun(r, r.floor)
+		rr.entry.reportRun(RunChange{Run: r.run.Run, Deleted: true})
+		rr.removeRun(r, r.floor)
 	}
-	return &Done{Position: e.position()}
+	return &Done{Position: rr.entry.position()}
 }
 
-func (e *Engine) reportRun(change RunChange) {
-	change.Command = e.command
-	e.runChanges = append(e.runChanges, change)
+func (es *entryState) reportRun(change RunChange) {
+	change.Command = es.command
+	es.runChanges = append(es.runChanges, change)
 }

@@ -76,29 +76,29 @@ func (st *state) oldestRecord(path string) *keyedRecord {
 
 // admitNewRun frees capacity for a new run record and sets its floor and principal. If it cannot, it
 // returns a rejection and leaves the state unchanged.
-func (e *Engine) admitNewRun(u *user, next *keyedRecord) Result {
+func (rr *runRecords) admitNewRun(u *user, next *keyedRecord) Result {
 	path, id := next.key.Path, next.run.ID
 	checkCapacity := func() Result {
-		_, runs := e.recordTotals()
-		return e.checkRecordCapacity(u, &runBudget, runs, path)
+		_, runs := rr.recordTotals()
+		return rr.checkRecordCapacity(u, &runBudget, runs, path)
 	}
-	oldest := e.oldestRecord(path)
+	oldest := rr.oldestRecord(path)
 	if oldest == nil || !isScheduled(id) {
 		return checkCapacity()
 	}
-	_, runs := e.recordTotals()
-	window := e.runWindow(u, path, runs)
-	isWindowFull := func() bool { return e.countScheduledRuns(path) >= window }
+	_, runs := rr.recordTotals()
+	window := rr.runWindow(u, path, runs)
+	isWindowFull := func() bool { return rr.countScheduledRuns(path) >= window }
 	isBeforeNext := func(r *keyedRecord) bool { return r != nil && (r.key.Kind == RecordFloor || r.key.ID < next.key.ID) }
 	if !isAfter(id, oldest.floor) || !isBeforeNext(oldest) && isWindowFull() {
-		return e.reject(ReasonRunTooOld)
+		return rr.entry.reject(ReasonRunTooOld)
 	}
 	if !isBeforeNext(oldest) { // a backfill, which must not evict later runs
 		if rejection := checkCapacity(); rejection != nil {
 			return rejection
 		}
 		next.floor = oldest.floor
-		e.touchRecord(oldest).floor = ""
+		rr.touchRecord(oldest).floor = ""
 		return nil
 	}
 	// No evicted run is in progress, because the caller holds the job's lock and has no active run.
@@ -108,15 +108,15 @@ func (e *Engine) admitNewRun(u *user, next *keyedRecord) Result {
 		}
 		next.floor = laterOf(next.floor, oldest.floorAfterEviction())
 		next.principal = oldest.principal
-		e.deleteRecord(oldest)
-		oldest = e.oldestRecord(path)
+		rr.deleteRecord(oldest)
+		oldest = rr.oldestRecord(path)
 	}
 	// A caller without capacity leaves the charge with the evicted record's principal, so no usage grows.
 	if checkCapacity() == nil {
 		next.principal = u.Principal
 	}
 	if isBeforeNext(oldest) {
-		e.raiseFloor(oldest, next.floor)
+		rr.raiseFloor(oldest, next.floor)
 		next.floor = ""
 	}
 	return nil
@@ -137,45 +137,45 @@ func (r *keyedRecord) floorAfterEviction() string {
 	return r.floor
 }
 
-func (e *Engine) raiseFloor(oldest *keyedRecord, floor string) {
+func (rr *runRecords) raiseFloor(oldest *keyedRecord, floor string) {
 	if isAfter(floor, oldest.floor) {
-		e.touchRecord(oldest).floor = floor
+		rr.touchRecord(oldest).floor = floor
 	}
 }
 
 // runWindow returns the number of scheduled runs to keep for a job. With the default limits, it drops
 // to 100 once usage exceeds 75% of a limit or quota. Shrinking early prevents a frequent job from
 // crowding out named runs and other jobs.
-func (e *Engine) runWindow(u *user, path string, runs int) int {
+func (rr *runRecords) runWindow(u *user, path string, runs int) int {
 	padded := func(used int) int { return (used + 1) * 4 / 3 }
 	own := padded(int(*u.recordsOf(RecordRun)))
-	nearLimit := exceededLimit(u.permissions, runBudget.name, e.limits.Runs(), padded(runs), own) != ""
-	if !nearLimit && e.acl != nil {
+	nearLimit := exceededLimit(u.permissions, runBudget.name, rr.limits.Runs(), padded(runs), own) != ""
+	if !nearLimit && rr.acl != nil {
 		namespace := lockpath.Namespace(path)
-		ownQuota, sharedQuota := int(runBudget.quota(u.quota)), int(runBudget.quota(e.acl.QuotaIn(namespace)))
+		ownQuota, sharedQuota := int(runBudget.quota(u.quota)), int(runBudget.quota(rr.acl.QuotaIn(namespace)))
 		nearLimit = ownQuota != 0 && own > ownQuota ||
-			sharedQuota != 0 && padded(e.countRecords(runBudget.kinds, authz.Spans(namespace)...)) > sharedQuota
+			sharedQuota != 0 && padded(rr.countRecords(runBudget.kinds, authz.Spans(namespace)...)) > sharedQuota
 	}
 	if nearLimit {
-		return max(2, int(e.limits.Runs()/10_000))
+		return max(2, int(rr.limits.Runs()/10_000))
 	}
-	return e.limits.scheduledRunsKept(runs)
+	return rr.limits.scheduledRunsKept(runs)
 }
 
 // removeRun deletes a run record and raises the job's floor to at least the given time, which may be empty.
-func (e *Engine) removeRun(r *keyedRecord, floor string) {
-	e.deleteRecord(r)
-	if oldest := e.oldestRecord(r.key.Path); oldest != nil {
-		e.raiseFloor(oldest, floor)
+func (rr *runRecords) removeRun(r *keyedRecord, floor string) {
+	rr.deleteRecord(r)
+	if oldest := rr.oldestRecord(r.key.Path); oldest != nil {
+		rr.raiseFloor(oldest, floor)
 	} else if floor != "" {
-		e.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, floor: floor})
+		rr.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, floor: floor})
 	}
 }
 
 // pruneRuns evicts a job's oldest scheduled runs up to the given one, except for a run in progress.
-func (e *Engine) pruneRuns(upTo RecordKey) {
+func (rr *runRecords) pruneRuns(upTo RecordKey) {
 	var pruned []*keyedRecord
-	for r := range e.scheduledRuns(upTo.Path) {
+	for r := range rr.scheduledRuns(upTo.Path) {
 		if r.key.ID > upTo.ID || len(pruned) == MaxPrunedRuns {
 			break
 		}
@@ -186,35 +186,35 @@ func (e *Engine) pruneRuns(upTo RecordKey) {
 	if len(pruned) == 0 {
 		return
 	}
-	e.reportRun(RunChange{Run: Run{Path: upTo.Path, ID: pruned[len(pruned)-1].run.ID}, Deleted: true})
+	rr.entry.reportRun(RunChange{Run: Run{Path: upTo.Path, ID: pruned[len(pruned)-1].run.ID}, Deleted: true})
 	for _, r := range pruned {
-		r, _ = cow.Get(&e.records, r.key) // raising the floor may have copied the record
-		e.removeRun(r, r.floorAfterEviction())
+		r, _ = cow.Get(&rr.records, r.key) // raising the floor may have copied the record
+		rr.removeRun(r, r.floorAfterEviction())
 	}
 }
 
 // clearFloor deletes a job's history cutoff, unless the cutoff is later than the given time.
-func (e *Engine) clearFloor(path, upTo string) {
-	r := e.oldestRecord(path)
+func (rr *runRecords) clearFloor(path, upTo string) {
+	r := rr.oldestRecord(path)
 	if r == nil || r.floor == "" || isAfter(r.floor, upTo) {
 		return
 	}
-	e.reportRun(RunChange{Run: Run{Path: path, ID: r.floor}, Deleted: true})
+	rr.entry.reportRun(RunChange{Run: Run{Path: path, ID: r.floor}, Deleted: true})
 	if r.key.Kind == RecordFloor {
-		e.deleteRecord(r)
+		rr.deleteRecord(r)
 	} else {
-		e.touchRecord(r).floor = ""
+		rr.touchRecord(r).floor = ""
 	}
 }
 
 // expireRun deletes a run whose retention period has passed. Expiry is postponed while the range is
 // frozen or not served, because a move compares the records in both clusters.
-func (e *Engine) expireRun(r *keyedRecord) {
-	if e.federation != nil && e.rejectUses([]use{{path: r.key.Path, writes: true}}) != nil {
-		e.setExpiry(e.touchRecord(r), expiryAfter(e.time, expiryDeferral))
+func (rr *runRecords) expireRun(r *keyedRecord) {
+	if rr.federation != nil && rr.rejectUses([]use{{path: r.key.Path, writes: true}}) != nil {
+		rr.setExpiry(rr.touchRecord(r), expiryAfter(rr.time, expiryDeferral))
 		return
 	}
-	e.removeRun(r, r.floorAfterEviction())
+	rr.removeRun(r, r.floorAfterEviction())
 }
 
 // Run looks up a run by job path and ID. It returns nil if the run does not exist or is not visible.

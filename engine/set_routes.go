@@ -99,8 +99,8 @@ func (c *Spread) check() error {
 
 func (c *Spread) slots() routes.Range { return routes.Range{Prefix: c.Path, Slots: routes.Slots} }
 
-func (e *Engine) emptyTable(federation, cluster string) routes.Table {
-	return routes.Table{Federation: federation, Cluster: cluster, Clusters: routes.Clusters{{Name: cluster, Epoch: uint64(e.lastToken + 1)}}}
+func (st *state) emptyTable(federation, cluster string) routes.Table {
+	return routes.Table{Federation: federation, Cluster: cluster, Clusters: routes.Clusters{{Name: cluster, Epoch: uint64(st.lastToken + 1)}}}
 }
 
 func (e *Engine) requireRoutes(c *RequireRoutes) Result {

@@ -77,9 +77,9 @@ func (c *SetRules) change(r Rules) Rules {
 }
 
 // rulesWithout returns the rules that path would inherit if its own were removed.
-func (e *Engine) rulesWithout(path string) Rules {
+func (st *state) rulesWithout(path string) Rules {
 	for _, up := range [...]string{lockpath.Namespace(path), everything} {
-		if r, set := cow.Get(&e.rules, up); set && up != path {
+		if r, set := cow.Get(&st.rules, up); set && up != path {
 			return r.Rules
 		}
 	}
@@ -133,8 +133,8 @@ func (e *Engine) adapt(namespace string, r Rules, since Position, none bool) {
 
 // valuedIn returns up to MaxValued+1 locks in a namespace that only store a value. locked is true if
 // it finds a lock with holders, waiters or a lock delay.
-func (e *Engine) valuedIn(namespace string) (valued []*lock, locked bool) {
-	for _, l := range e.below(namespace, "") {
+func (st *state) valuedIn(namespace string) (valued []*lock, locked bool) {
+	for _, l := range st.below(namespace, "") {
 		if len(valued) > MaxValued {
 			break
 		}
@@ -173,8 +173,8 @@ func (e *Engine) requeueMore(before LogTime) {
 }
 
 // requeueDue returns the start of the next requeueInterval.
-func (e *Engine) requeueDue() LogTime {
-	return (e.time/requeueInterval + 1) * requeueInterval
+func (st *state) requeueDue() LogTime {
+	return (st.time/requeueInterval + 1) * requeueInterval
 }
 
 // requeue reorders waiters according to the current rules. It processes them in log order until either
@@ -202,7 +202,7 @@ func (e *Engine) requeue(moves int) {
 		e.requeued.next++
 		e.spend(1)
 		if e.hasMoved(w) {
-			e.spend(movesPerEnd * e.movesOf(w))
+			e.spend(movesPerEnd * movesOf(w))
 			e.loseWait(w, EndMoved)
 			continue
 		}

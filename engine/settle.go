@@ -79,11 +79,11 @@ func (e *Engine) settle() {
 }
 
 // move charges the cost of granting or requeueing w to the entry's budget.
-func (e *Engine) move(w *waiter) { e.spend(movesPerRequest + e.movesOf(w)) }
+func (es *entryState) move(w *waiter) { es.spend(movesPerRequest + movesOf(w)) }
 
 // movesOf returns the cost of updating all of a request's queue entries. Entries beyond the first
 // plainPlaces cost more, because their paths are longer and their queues are shared by fewer requests.
-func (e *Engine) movesOf(w *waiter) int {
+func movesOf(w *waiter) int {
 	return len(w.places) + movesPerDeepPlace*max(0, len(w.places)-plainPlaces)
 }
 
@@ -98,7 +98,7 @@ const movesPerRequest = 4
 const movesPerEnd = 2
 
 // spend deducts moves from the entry's budget.
-func (e *Engine) spend(moves int) { e.moves = max(0, e.moves-moves) }
+func (es *entryState) spend(moves int) { es.moves = max(0, es.moves-moves) }
 
 // getReady adds a grantable waiter to e.ready. It does nothing if w is nil.
 func (e *Engine) getReady(w *waiter) {
@@ -159,7 +159,7 @@ type mover struct {
 // serve grants a waiting request.
 func (e *Engine) serve(w *waiter) {
 	s := e.dequeue(w)
-	e.dropPendingChecks(s, w)
+	e.detector.dropPendingChecks(s, w)
 	if w.convert != 0 {
 		l, _ := e.findLock(w.path())
 		e.swap(s, l, w.convert, w.mode(), w)
@@ -177,8 +177,8 @@ func (e *Engine) serve(w *waiter) {
 
 // fit reports whether a waiter in session s is still eligible for a grant. Ineligible waiters stay
 // queued until they are cleaned up (see acquire).
-func (e *Engine) fit(s *session, w *waiter) bool {
-	if logtime.Passed(w.deadline, e.time) {
+func (lr *lockReader) fit(s *session, w *waiter) bool {
+	if logtime.Passed(w.deadline, lr.time) {
 		testprobe.Reached(testprobe.EnginePassedOverALateWaiter)
 		return false // its client may already have given up
 	}
@@ -187,18 +187,18 @@ func (e *Engine) fit(s *session, w *waiter) bool {
 		return false // its session has ended
 	}
 	if w.convert != 0 {
-		l, _ := e.findLock(w.path())
+		l, _ := lr.findLock(w.path())
 		g, _ := l.holders.get(w.convert)
-		return !logtime.Passed(g.terms().until, e.time)
+		return !logtime.Passed(g.terms().until, lr.time)
 	}
 	return true
 }
 
 // firstBlockedSlot returns the index in w.places of a lock that blocks w, or 0 and false if w can be
 // granted. It checks the requested lock before its ancestors because most conflicts occur there.
-func (e *Engine) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool) {
+func (lr *lockReader) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool) {
 	for i := len(w.places) - 1; i >= 0; i-- {
-		if l, found := e.findLock(w.places[i].path); found && !e.admits(l, s, w, w.places[i].mode) {
+		if l, found := lr.findLock(w.places[i].path); found && !lr.admits(l, s, w, w.places[i].mode) {
 			if i < len(w.places)-1 && l.line != nil && cow.Len(&l.line.lockDelays) > 0 {
 				testprobe.Reached(testprobe.EngineLockDelayAbove)
 			}
@@ -208,15 +208,15 @@ func (e *Engine) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool
 	return 0, false
 }
 
-func (e *Engine) isBlocked(s *session, w *waiter) bool {
-	_, blocked := e.firstBlockedSlot(s, w)
+func (lr *lockReader) isBlocked(s *session, w *waiter) bool {
+	_, blocked := lr.firstBlockedSlot(s, w)
 	return blocked
 }
 
 // admits reports whether w, in mode m, is compatible with the grants, lock delays and earlier waiters on l.
-func (e *Engine) admits(l *lock, s *session, w *waiter, m Mode) bool {
+func (lr *lockReader) admits(l *lock, s *session, w *waiter, m Mode) bool {
 	granted, ahead := l.granted.Set(), l.modesAhead(w.key)
-	if !queue.Admit(m, granted, ahead) && (w.inside == 0 || !e.admitsInside(l, s, w, m, ahead)) {
+	if !queue.Admit(m, granted, ahead) && (w.inside == 0 || !lr.admitsInside(l, s, w, m, ahead)) {
 		return false
 	}
 	want := w.wanted(l.path)
@@ -240,23 +240,23 @@ func (l *lock) modesAhead(k queue.Key) mode.Set {
 // admitsInside handles a request whose owner already holds l or an overlapping lock. An owner never conflicts
 // with its own grants, although it does conflict with their lock delays. If it already has the requested access,
 // it bypasses the queue, because waiting behind requests that it is blocking would deadlock.
-func (e *Engine) admitsInside(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
-	others, own := e.splitModes(l, s, w.owner)
+func (lr *lockReader) admitsInside(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
+	others, own := lr.splitModes(l, s, w.owner)
 	if hasAlready(own, m) && mode.CompatibleWithAll(m, others) {
 		testprobe.Reached(testprobe.EngineHadItsPlaceAlready)
 		return true
 	}
-	return queue.Admit(m, others, e.notKeptOut(l.path, s, w.owner, ahead))
+	return queue.Admit(m, others, lr.notKeptOut(l.path, s, w.owner, ahead))
 }
 
 // notKeptOut returns the modes in ahead that the owner must still wait behind. The owner may skip
 // earlier waiters that it is already blocking by holding an ancestor of path.
-func (e *Engine) notKeptOut(path string, s *session, owner OwnerID, ahead mode.Set) mode.Set {
-	if ahead == 0 || !e.rulesOf(path).Hierarchy {
+func (lr *lockReader) notKeptOut(path string, s *session, owner OwnerID, ahead mode.Set) mode.Set {
+	if ahead == 0 || !lr.rulesOf(path).Hierarchy {
 		return ahead
 	}
 	for up := range lockpath.Ancestors(path) {
-		l, found := e.findLock(up)
+		l, found := lr.findLock(up)
 		if !found {
 			continue
 		}
@@ -284,13 +284,13 @@ func hasAlready(own mode.Set, m Mode) bool {
 }
 
 // splitModes splits the modes granted on l into those held by owner and those held by others.
-func (e *Engine) splitModes(l *lock, s *session, owner OwnerID) (others, own mode.Set) {
+func (st *state) splitModes(l *lock, s *session, owner OwnerID) (others, own mode.Set) {
 	counts := l.granted
 	if g, held := l.ofOwner(s, owner); held {
 		counts.Remove(g.mode)
 		own = own.With(g.mode)
 	}
-	if e.rulesOf(l.path).Hierarchy {
+	if st.rulesOf(l.path).Hierarchy {
 		for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
 			if counts.Of(intent) == 0 {
 				continue
@@ -305,7 +305,7 @@ func (e *Engine) splitModes(l *lock, s *session, owner OwnerID) (others, own mod
 }
 
 // insideOf counts the owner's grants at or below each lock that w queues on, and returns the sum.
-func (e *Engine) insideOf(s *session, w *waiter) (n int) {
+func (st *state) insideOf(s *session, w *waiter) (n int) {
 	if !s.holdsAnything(w.owner) {
 		return 0
 	}
@@ -313,7 +313,7 @@ func (e *Engine) insideOf(s *session, w *waiter) (n int) {
 		if s.holdsAny(w.owner, p.path) {
 			n++
 		}
-		if e.rulesOf(p.path).Hierarchy {
+		if st.rulesOf(p.path).Hierarchy {
 			n += int(s.below(w.owner, IntentShared, p.path) + s.below(w.owner, IntentExclusive, p.path))
 		}
 	}

@@ -22,14 +22,14 @@ const (
 // exceeded returns a rejection if a request would exceed a limit or the principal's fair share of it.
 // used and own are the resulting total and per-principal usage. Fair shares do not apply to operators
 // or when access control is off.
-func (e *Engine) exceeded(of *authz.Of, name string, limit uint64, used, own int) Result {
+func (es *entryState) exceeded(of *authz.Of, name string, limit uint64, used, own int) Result {
 	if name := exceededLimit(of, name, limit, used, own); name != "" {
-		return e.exhausted(name)
+		return es.exhausted(name)
 	}
 	return nil
 }
 
-// exceededLimit is like Engine.exceeded, but returns the name of the exceeded limit, or "" if there is none.
+// exceededLimit is like entryState.exceeded, but returns the name of the exceeded limit, or "" if there is none.
 func exceededLimit(of *authz.Of, name string, limit uint64, used, own int) string {
 	if !of.Operator() {
 		limit -= limit / reserved
@@ -125,8 +125,8 @@ func grantsBytes(grants []Grant) (n int) {
 
 // charge adjusts a principal's usage by the given amounts, which may be negative. u is nil if the
 // principal is unknown.
-func (e *Engine) charge(u *user, share, memory int) {
-	e.memory += memory
+func (ut *usageTracker) charge(u *user, share, memory int) {
+	ut.memory += memory
 	if u != nil {
 		u.share += share
 		u.Memory += memory
@@ -134,10 +134,10 @@ func (e *Engine) charge(u *user, share, memory int) {
 }
 
 // keeps adjusts the memory charged for a session's unacknowledged responses and wait outcomes.
-func (e *Engine) keeps(s *session, memory int) {
+func (ut *usageTracker) keeps(s *session, memory int) {
 	if memory != 0 {
 		s.memory += int32(memory)
-		e.charge(s.user, 0, memory)
+		ut.charge(s.user, 0, memory)
 	}
 }
 

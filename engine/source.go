@@ -78,8 +78,8 @@ func (st *state) SourcesBlockers(id WaiterID) (holders []Grant) {
 	if !waits {
 		return nil
 	}
-	e := Engine{state: *st, searchSteps: stepsForSources} // use a copy, since searching modifies the engine
-	e.obstacles(e.detached(w), func(o blocker) bool {
+	lr := lockReader{state: *st, searchSteps: stepsForSources}
+	lr.obstacles(lr.detached(w), func(o blocker) bool {
 		if o.grant != nil && o.grant.terms().source != nil {
 			holders = append(holders, o.lock.listed(o.grant))
 		}

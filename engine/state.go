@@ -8,8 +8,11 @@ import (
 )
 
 // state is the replicated state. A View is a shallow copy of it, protected by incrementing the
-// engine's generation (see record).
+// generation (see record).
 type state struct {
+	// generation counts the views taken so far, starting at 1. It is local to this replica.
+	generation uint64
+
 	epoch          uint64
 	limits         Limits
 	clusterVersion ClusterVersion
@@ -72,6 +75,7 @@ type state struct {
 
 func newState(epoch uint64, limits Limits) state {
 	return state{
+		generation:    1,
 		epoch:         epoch,
 		limits:        limits,
 		sessions:      cow.New[SessionID, *session](cmp.Compare[SessionID]),

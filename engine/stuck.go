@@ -62,17 +62,17 @@ func (s *stuck) line(of class) *stuckLine {
 }
 
 // classOf returns the class of a request that is queued on l in mode m.
-func (e *Engine) classOf(w *waiter, l *lock, m Mode) class {
+func (lr *lockReader) classOf(w *waiter, l *lock, m Mode) class {
 	if w.parked {
 		return class{parked: true}
 	}
 	if w.inside == 0 {
 		return class{mode: m}
 	}
-	s, _ := cow.Get(&e.sessions, w.session)
-	_, own := e.splitModes(l, s, w.owner)
+	s, _ := cow.Get(&lr.sessions, w.session)
+	_, own := lr.splitModes(l, s, w.owner)
 	return class{
-		mode: m, own: own, passes: mode.All &^ e.notKeptOut(l.path, s, w.owner, mode.All),
+		mode: m, own: own, passes: mode.All &^ lr.notKeptOut(l.path, s, w.owner, mode.All),
 		again: w.convert == 0 && w.wanted(l.path) != nil && s.holdsAny(w.owner, l.path),
 	}
 }

@@ -381,15 +381,15 @@ func (e *Engine) decide(v Command) Result {
 	case *RequireRoutes:
 		return e.requireRoutes(v)
 	case *TakePermits:
-		return e.takePermits(v)
+		return e.rateLimiter.takePermits(v)
 	case *ResetLimiter:
-		return e.resetLimiter(v)
+		return e.rateLimiter.resetLimiter(v)
 	case *StartRun:
-		return e.startRun(v)
+		return e.runRecords.startRun(v)
 	case *FinishRun:
-		return e.finishRun(v)
+		return e.runRecords.finishRun(v)
 	case *DeleteRun:
-		return e.deleteRun(v)
+		return e.runRecords.deleteRun(v)
 	default:
 		bug("%T is an unknown type", v)
 		return nil

@@ -34,6 +34,13 @@ type user struct {
 	version      uint64
 }
 
+// usageTracker tracks the resources that are charged to each principal. Restore rebuilds it.
+type usageTracker struct {
+	users map[string]*user
+	// memory is the total usage charged against Limits.Memory.
+	memory int
+}
+
 // Usages returns every principal's resource usage, in unspecified order.
 func (e *Engine) Usages() []Usage {
 	all := make([]Usage, 0, len(e.users))
@@ -53,19 +60,19 @@ func (e *Engine) UsageOf(principal string) Usage {
 
 // userOf returns the user for principal, creating it if necessary. The caller must either charge a
 // resource to it or call forgetUser.
-func (e *Engine) userOf(principal string) *user {
-	u := e.users[principal]
+func (ut *usageTracker) userOf(principal string) *user {
+	u := ut.users[principal]
 	if u == nil {
 		u = &user{Usage: Usage{Principal: principal}}
-		e.users[principal] = u
+		ut.users[principal] = u
 	}
 	return u
 }
 
 // forgetUser deletes u if it no longer owns any resources.
-func (e *Engine) forgetUser(u *user) {
+func (ut *usageTracker) forgetUser(u *user) {
 	if u.Sessions+u.Leases+u.receipts+u.Leftovers+u.Values+u.Rules+u.Limiters+u.Runs == 0 && u.rateWaiters+u.rateReceipts == 0 {
-		delete(e.users, u.Principal)
+		delete(ut.users, u.Principal)
 	}
 }
 
@@ -80,10 +87,10 @@ func (st *state) refreshPermissions(u *user) {
 }
 
 // permissionsOf returns the permissions of a session's principal.
-func (e *Engine) permissionsOf(s *session) *authz.Of {
-	if e.acl == nil {
+func (st *state) permissionsOf(s *session) *authz.Of {
+	if st.acl == nil {
 		return nil
 	}
-	e.refreshPermissions(s.user)
+	st.refreshPermissions(s.user)
 	return s.user.permissions
 }

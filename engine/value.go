@@ -135,12 +135,12 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 // speaksForAnother reports whether a write would set or replace an ephemeral value on another
 // principal's grant. Leader election and Terraform locks assume that the holder wrote that value.
 // Knowing the token does not prove ownership, because any reader can see it.
-func (e *Engine) speaksForAnother(s *session, l *lock, c *SetValue) bool {
+func (st *state) speaksForAnother(s *session, l *lock, c *SetValue) bool {
 	if c.Token == 0 || !c.Ephemeral && (l.value == nil || l.value.Grant == 0) {
 		return false
 	}
 	g, _ := l.holders.get(c.Token)
-	holder, found := cow.Get(&e.sessions, g.session)
+	holder, found := cow.Get(&st.sessions, g.session)
 	return found && holder.client.Principal != s.client.Principal
 }
 
@@ -188,25 +188,33 @@ func (e *Engine) mayWrite(path string, t Token) Result {
 		}
 		return nil
 	}
-	l, found := e.findLock(path)
-	if !found {
-		return e.reject(ReasonNotHolder)
-	}
-	g, found := l.holders.get(t)
-	if !found || !e.isLive(g) {
-		testprobe.Reached(testprobe.EngineRejectedAWriteOfThePast)
-		return e.reject(ReasonNotHolder)
-	}
-	if g.mode != Exclusive {
-		return e.reject(ReasonNotExclusive)
+	if _, reason := e.checkWriteToken(path, t); reason != 0 {
+		return e.reject(reason)
 	}
 	return nil
 }
 
+// checkWriteToken returns the live exclusive grant with token t, or the reason to reject a write with it.
+func (lr *lockReader) checkWriteToken(path string, t Token) (*grant, Reason) {
+	l, found := lr.findLock(path)
+	if !found {
+		return nil, ReasonNotHolder
+	}
+	g, found := l.holders.get(t)
+	if !found || !lr.isLive(g) {
+		testprobe.Reached(testprobe.EngineRejectedAWriteOfThePast)
+		return nil, ReasonNotHolder
+	}
+	if g.mode != Exclusive {
+		return nil, ReasonNotExclusive
+	}
+	return g, 0
+}
+
 // isLive reports whether a grant has a live session and has not passed its deadline.
-func (e *Engine) isLive(g *grant) bool {
-	s, living := cow.Get(&e.sessions, g.session) // not found for an ownerless persistent grant
-	return living && s.state != SessionExpired && !logtime.Passed(g.terms().until, e.time)
+func (st *state) isLive(g *grant) bool {
+	s, living := cow.Get(&st.sessions, g.session) // not found for an ownerless persistent grant
+	return living && s.state != SessionExpired && !logtime.Passed(g.terms().until, st.time)
 }
 
 // clearValue deletes a lock's value and emits ev, in which the caller sets the session, token and

@@ -6,7 +6,7 @@ import (
 )
 
 // emitWait fills in ev from w and emits it once per requested lock. It returns the first event's position.
-func (e *Engine) emitWait(s *session, w *waiter, ev Event) (first Position) {
+func (es *entryState) emitWait(s *session, w *waiter, ev Event) (first Position) {
 	ev.Session = s.id
 	ev.Client = s.client
 	ev.Owner = w.owner
@@ -19,7 +19,7 @@ func (e *Engine) emitWait(s *session, w *waiter, ev Event) (first Position) {
 		ev.Mode = want.Mode
 		ev.Permits = want.Permits
 		ev.Further = i > 0
-		at := e.emit(ev)
+		at := es.emit(ev)
 		if i == 0 {
 			first = at
 		}
@@ -53,8 +53,8 @@ func (e *Engine) dequeue(w *waiter) *session {
 	cow.Delete(&s.own.asking, e.generation, w.owner)
 	cow.Delete(&s.own.asked, e.generation, w.sequence)
 	s.countWaiter(w, -1)
-	if _, carries := cow.Get(&e.carriers, w.id); carries {
-		cow.Delete(&e.carriers, 0, w.id)
+	if _, carries := cow.Get(&e.detector.carriers, w.id); carries {
+		cow.Delete(&e.detector.carriers, 0, w.id)
 	}
 	for _, o := range s.outers() {
 		cow.Delete(&e.inner, e.generation, innerKey{o, w.id})
@@ -80,13 +80,13 @@ func (e *Engine) endWait(w *waiter, reason EndReason) {
 // loseWait is like endWait, but leaves it to the caller to call settle.
 func (e *Engine) loseWait(w *waiter, reason EndReason) {
 	s := e.dequeue(w)
-	e.dropPendingChecks(s, w)
+	e.detector.dropPendingChecks(s, w)
 	at := e.emitWait(s, w, Event{Kind: EventWaitEnded, Reason: reason, Age: reason.ageAfter(w.age), Since: w.sinceTime})
 	e.noteLoss(s, reason)
 	if s.state != SessionExpired {
 		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: at, Age: reason.ageAfter(w.age)})
 		if reason.keepsAge() {
-			e.keepAge(s, w.owner, w.age)
+			s.keepAge(w.owner, w.age)
 		}
 	}
 	for _, p := range w.places {

@@ -136,7 +136,7 @@ func (t *treeLister) lock(b *branch, depth int) BlockingLock {
 func (t *treeLister) request(r *requestNode, depth int) BlockedRequest {
 	l := r.branch.lock
 	if l == nil || r.wanted(l.path) == nil {
-		l, _ = t.e.findLock(t.view.first(r.waiter))
+		l, _ = t.reader.findLock(t.view.first(r.waiter))
 	}
 	out := BlockedRequest{Waiter: t.view.waiter(r.info(l.path, queue.Ahead(&l.line.waiters, r.key))), Behind: r.behind}
 	t.records -= 1 + len(out.Waiter.And)

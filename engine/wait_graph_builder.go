@@ -16,9 +16,8 @@ import (
 // Requests with the same blocker share a vertex, so the graph is linear in the number of requests and
 // grants held by waiting owners.
 type waitGraphBuilder struct {
-	view *FilteredView
-	// e wraps the view's state with private lookup caches.
-	e *Engine
+	view   *FilteredView
+	reader *lockReader
 	// step is called after each small unit of work.
 	step func()
 	// spare is the number of steps left before maxUnsharedSteps is reached.
@@ -109,12 +108,12 @@ type queuedKey struct {
 // link grants to their owners.
 func newWaitGraphBuilder(view *FilteredView, pollers []Poller, step func()) *waitGraphBuilder {
 	b := &waitGraphBuilder{
-		view: view, e: &Engine{state: view.view.state}, step: step, spare: maxUnsharedSteps,
+		view: view, reader: &lockReader{state: view.view.state}, step: step, spare: maxUnsharedSteps,
 		byWaiter: map[*waiter]*vertex{}, queued: map[queuedKey]*vertex{}, byGrants: map[grantsKey]*vertex{},
 		heldAt: map[string][]*vertex{}, heldBelow: map[string][]*vertex{}, occupancies: map[*lock]*occupancy{},
 	}
 	b.hidden = b.add(&vertex{kind: vertexHeld, grants: new(grantsKey), since: never})
-	for _, w := range cow.All(&b.e.waiting) {
+	for _, w := range cow.All(&b.reader.waiting) {
 		step()
 		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return view.Reads(r.Path) }) {
 			b.byWaiter[w] = b.addRequest(w)
@@ -123,7 +122,7 @@ func newWaitGraphBuilder(view *FilteredView, pollers []Poller, step func()) *wai
 	for _, p := range pollers {
 		if view.Reads(p.Path) {
 			requested := []LockRequest{p.LockRequest}
-			b.addRequest(&waiter{key: queue.Last, requested: requested, places: b.e.places(nil, requested), sinceTime: p.Since})
+			b.addRequest(&waiter{key: queue.Last, requested: requested, places: b.reader.places(nil, requested), sinceTime: p.Since})
 		}
 	}
 	for _, v := range b.requests {
@@ -147,18 +146,18 @@ func (b *waitGraphBuilder) addRequest(w *waiter) *vertex {
 // follow adds a request's outgoing arcs. Every waiter gets at least one.
 func (b *waitGraphBuilder) follow(v *vertex) {
 	w := v.waiter
-	holder, lives := cow.Get(&b.e.sessions, w.session)
-	if !lives || b.e.insideOf(holder, w) == 0 {
+	holder, lives := cow.Get(&b.reader.sessions, w.session)
+	if !lives || b.reader.insideOf(holder, w) == 0 {
 		holder = nil
 	}
 	for _, p := range w.places {
 		b.step()
-		if l, found := b.e.findLock(p.path); found {
+		if l, found := b.reader.findLock(p.path); found {
 			b.followAt(v, holder, l, p.mode)
 		}
 	}
 	if len(v.out) == 0 && w.id != 0 { // the request is no longer blocked, but is still queued
-		l, _ := b.e.findLock(b.view.first(w))
+		l, _ := b.reader.findLock(b.view.first(w))
 		v.waitFor(arc{end: b.held(grantsKey{lock: l})})
 	}
 }
@@ -170,11 +169,11 @@ func (b *waitGraphBuilder) followAt(v *vertex, holder *session, l *lock, m Mode)
 	held, own := l.granted.Set(), mode.Set(0)
 	ahead := queue.Blockers(m) & l.modesAhead(w.key)
 	if holder != nil {
-		held, own = b.e.splitModes(l, holder, w.owner)
+		held, own = b.reader.splitModes(l, holder, w.owner)
 		if hasAlready(own, m) {
 			return
 		}
-		ahead = b.e.notKeptOut(l.path, holder, w.owner, ahead)
+		ahead = b.reader.notKeptOut(l.path, holder, w.owner, ahead)
 	}
 	held &= queue.Blockers(m)
 	var mayStay uint32

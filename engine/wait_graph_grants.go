@@ -68,7 +68,7 @@ func (b *waitGraphBuilder) occupancyOf(l *lock) *occupancy {
 // count returns the number of grants and lock delays that match k, excluding descendants.
 func (b *waitGraphBuilder) count(k *grantsKey) int {
 	in := &b.occupancyOf(k.lock)[k.mode]
-	if own, lives := cow.Get(&b.e.sessions, k.except.Session); lives {
+	if own, lives := cow.Get(&b.reader.sessions, k.except.Session); lives {
 		if g, held := k.lock.ofOwner(own, k.except.Owner); held && g.mode == k.mode {
 			return in.grants + in.delays - 1
 		}
@@ -93,7 +93,7 @@ func (b *waitGraphBuilder) held(k grantsKey) *vertex {
 	if known := b.byGrants[k]; known != nil {
 		return known
 	}
-	v := b.add(&vertex{kind: vertexHeld, grants: new(k), since: b.e.time, pending: -int64(k.mayStay)})
+	v := b.add(&vertex{kind: vertexHeld, grants: new(k), since: b.reader.time, pending: -int64(k.mayStay)})
 	if g := b.oldest(v); g != nil {
 		v.since = g.sinceTime
 	}
@@ -123,7 +123,7 @@ func (b *waitGraphBuilder) below(k grantsKey) *vertex {
 	b.byGrants[k] = v
 	b.heldBelow[k.lock.path] = append(b.heldBelow[k.lock.path], v)
 	oldest, examined := grantsKey{except: k.except}, 0
-	for path, l := range cow.From(&b.e.locks, k.lock.path+"/") {
+	for path, l := range cow.From(&b.reader.locks, k.lock.path+"/") {
 		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksExamined || !b.afford(&k) {
 			break
 		}
@@ -152,7 +152,7 @@ func (b *waitGraphBuilder) firstAnnounced(l *lock, k *grantsKey) (Mode, LogTime)
 	if l.line != nil {
 		for _, d := range cow.All(&l.line.lockDelays) {
 			if mode.Intent(d.Mode) == k.mode {
-				return d.Mode, b.e.time
+				return d.Mode, b.reader.time
 			}
 			if !b.afford(k) {
 				break
@@ -202,7 +202,7 @@ func (b *waitGraphBuilder) addOwners() {
 func (b *waitGraphBuilder) announce(k ownKey, token Token) {
 	for path := range lockpath.Ancestors(k.path) {
 		for _, v := range b.affordable(b.heldBelow[path]) {
-			l, _ := b.e.findLock(k.path)
+			l, _ := b.reader.findLock(k.path)
 			if g, _ := l.holders.get(token); k.intent == v.grants.mode && !v.grants.excepts(g) {
 				v.waitFor(arc{end: b.held(grantsKey{lock: l, mode: g.mode, except: v.grants.except})})
 			}
@@ -216,12 +216,12 @@ func (b *waitGraphBuilder) waitingOwners() (owners []Outer, vertices map[Outer]*
 	for _, v := range b.requests {
 		b.step()
 		w := v.waiter
-		inner, lives := cow.Get(&b.e.sessions, w.session)
-		if !lives || !inner.carries(w.owner) || !b.e.fit(inner, w) {
+		inner, lives := cow.Get(&b.reader.sessions, w.session)
+		if !lives || !inner.carries(w.owner) || !b.reader.fit(inner, w) {
 			continue
 		}
 		for _, o := range append(slices.Clip(inner.outers()), Outer{w.session, w.owner}) {
-			if outer, lives := cow.Get(&b.e.sessions, o.Session); !lives || outer.state == SessionExpired {
+			if outer, lives := cow.Get(&b.reader.sessions, o.Session); !lives || outer.state == SessionExpired {
 				continue
 			}
 			if vertices[o] == nil {
@@ -238,7 +238,7 @@ func (b *waitGraphBuilder) waitingOwners() (owners []Outer, vertices map[Outer]*
 func (b *waitGraphBuilder) owned(owners []Outer) iter.Seq2[ownKey, Token] {
 	return func(yield func(ownKey, Token) bool) {
 		for _, o := range owners {
-			record, _ := cow.Get(&b.e.sessions, o.Session)
+			record, _ := cow.Get(&b.reader.sessions, o.Session)
 			for k, token := range record.ownedFrom(ownKey{owner: o.Owner}) {
 				b.step()
 				if k.owner != o.Owner {

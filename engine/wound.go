@@ -76,25 +76,25 @@ const stepsPerWound = 8
 
 // yields reports whether wound-wait allows an owner with the given seniority to preempt a blocker.
 // Persistent grants are never preempted.
-func (e *Engine) yields(to seniority, o blocker) bool {
+func (st *state) yields(to seniority, o blocker) bool {
 	return to.compare(o.seniority()) < 0 && (o.grant == nil || !o.grant.persistent && o.grant.terms().revocation == 0) &&
-		e.rulesOf(o.lock.path).Scheme == WoundWait
+		st.rulesOf(o.lock.path).Scheme == WoundWait
 }
 
 // canPreempt reports whether an owner in session elder may preempt an owner in session younger on path.
 // Preempting another principal requires the force permission. Otherwise, a client could become the
 // oldest by holding any lock indefinitely, and then preempt everyone else.
-func (e *Engine) canPreempt(elder, younger SessionID, path string) bool {
+func (lr *lockReader) canPreempt(elder, younger SessionID, path string) bool {
 	if elder == younger {
 		return true
 	}
-	e.spendSteps(stepsPerWound)
-	s, lives := cow.Get(&e.sessions, elder)
+	lr.spendSteps(stepsPerWound)
+	s, lives := cow.Get(&lr.sessions, elder)
 	if !lives {
 		return false // an ownerless grant cannot be part of a deadlock
 	}
-	other, _ := cow.Get(&e.sessions, younger)
-	return s.client.Principal == other.client.Principal || e.permissionsOf(s).May(authz.Force, path)
+	other, _ := cow.Get(&lr.sessions, younger)
+	return s.client.Principal == other.client.Principal || lr.permissionsOf(s).May(authz.Force, path)
 }
 
 // lacksPermits reports whether the lock would have too few permits for a request after all pending

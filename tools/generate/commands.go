@@ -37,11 +37,19 @@ func (p *goPackage) numbered(verb string) (all []numbered) {
 	return all
 }
 
-// commands generates the command kinds, encodings and dispatch switches. A handler is an Engine method that
-// takes the command and returns a Result. Request handlers also take the session as their first argument.
+// commands generates the command kinds, encodings and dispatch switches. A handler is a method of Engine,
+// or of one of its parts, that takes the command and returns a Result. Request handlers also take the
+// session as their first argument.
 func (p *goPackage) commands() {
 	var kinds, words, makers, bodies, own, requests source
 	methods := p.methodsOf("Engine")
+	for _, part := range []string{"rateLimiter", "runRecords"} { // each is both a type and a field of Engine
+		for signature, names := range p.methodsOf(part) {
+			for _, name := range names {
+				methods[signature] = append(methods[signature], part+"."+name)
+			}
+		}
+	}
 	for _, c := range p.numbered("command") {
 		kinds.line("Kind%s CommandKind = %d", c.name, c.number)
 		words.line("Kind%s: %q,", c.name, wordsOf(c.name))
