@@ -11,28 +11,50 @@ import (
 )
 
 // lock is the record for one path. It exists only while the path has holders, waiters, a lock delay or
-// a value, or has a descendant in use when hierarchy is on.
+// a value, or has a descendant in use when hierarchy is on (noIdleRecords).
+//
+// The invariants here and in waiter and session hold between entries. Each names the function in
+// invariants_*.go that checks it.
 type lock struct {
 	record
 	path string
 	// base is an upper bound on the tokens of earlier grants that the last field does not track. All of
 	// those grants have ended.
+	//
+	// Invariant: base <= floor < token for every holder (floorsCoverTheIncompatible).
 	base Token
 	// last holds the most recent token for each mode, including intents from descendants.
+	//
+	// Invariant: each token is 0, or above base and at most state.lastToken (tokensStrictlyIncrease). A
+	// holder's token is at most the one for its mode (floorsCoverTheIncompatible).
 	last lastTokens
 	// granted counts holders and lock delays by mode, including intents from descendants.
+	//
+	// Invariant: granted, taken and kept equal a recount of the holders and lock delays (modesCounted).
 	granted mode.Counts
 	// taken is the number of permits used by holders and lock delays, and of is the semaphore size. Both
 	// are 0 for regular locks.
+	//
+	// Invariant: taken <= of (holdersCompatible). The size is 0 if the lock has no holders, waiters or
+	// lock delays (modesCounted).
 	taken uint32
 	of    uint32
 	// kept is the number of held permits, excluding grants that are being revoked.
-	kept    uint32
-	dirty   uint32
+	kept  uint32
+	dirty uint32
+	// Invariant: holders and lock delays are compatible with each other, and with other owners' grants
+	// on ancestors (holdersCompatible). An owner has at most one grant (ownersHoldOnce). A later grant
+	// has a higher token (tokensStrictlyIncrease).
 	holders holders
 	// line is nil if the lock has no waiters and no lock delays.
+	//
+	// Invariant: the holders, direct waiters and lock delays number at most Limits.RequestsPerLock
+	// (lockWithinLimits). No two queued conversions wait for each other (conversionsOfHolders).
 	line *line
 	// value is the lock's value, or nil if it has none.
+	//
+	// Invariant: its data is not empty, and an ephemeral value belongs to a current holder
+	// (valuesWellFormed).
 	value *Value
 }
 

@@ -11,7 +11,11 @@ import (
 // session is the record for a session or lease.
 type session struct {
 	record
-	id    SessionID
+	// Invariant: 0 < id <= state.lastSession (sessionsWellFormed).
+	id SessionID
+	// Invariant: until a session expires, it is in SessionJeopardy exactly if it has recorded
+	// unresponsive time (sessionsWellFormed). Engine.ending has one entry per expired session
+	// (indexesMatchTheState).
 	state SessionState
 	// ended is set, along with SessionExpired, if the client closed the session.
 	ended bool
@@ -20,9 +24,13 @@ type session struct {
 	lost         EndReason
 	inlineIntent Mode // see inlineToken
 	dirty        uint32
-	secretHash   [32]byte
+	// Invariant: the engine's secret index maps it to id, unless the record is a key
+	// (indexesMatchTheState).
+	secretHash [32]byte
 	// client holds the principal and label. It is shared with events.
-	client     *Client
+	client *Client
+	// Invariant: except in leases, MinTTL <= ttl <= MaxTTL and logtime.MinGrace(ttl) <= grace < ttl
+	// (sessionsWellFormed).
 	ttl        time.Duration
 	opened     Position
 	openedTime LogTime
@@ -31,6 +39,9 @@ type session struct {
 
 	*clientState
 	// lease is nil for regular sessions.
+	//
+	// Invariant: a lease has either one waiter or some grants, which all expire together
+	// (leasesWellFormed).
 	lease *lease
 	// longestHold is the longest TTL that a lease has had, apart from the value in ttl. After a restore, the lease
 	// is kept at least this long. The field is in this struct because its allocation size class has spare bytes.
@@ -39,6 +50,10 @@ type session struct {
 	adopter uint64
 
 	// The remaining fields are derived and are not encoded.
+
+	// Invariant: the counts of grants, waiters and requested locks match the session's index, whose
+	// entries match the lock records (sessionsOwnWhatTheyHold). Held and requested locks number at most
+	// Limits.HoldingsPerSession (sessionWithinLimits).
 	grants uint32
 	// waiters is the number of waiting requests, and wanted is the total number of locks in them.
 	waiters uint32
@@ -51,6 +66,8 @@ type session struct {
 	// own points to emptySessionIndex.
 	inlineToken Token
 	// user tracks the principal's usage.
+	//
+	// Invariant: it is the engine's entry for client.Principal (usersAreCharged).
 	user *user
 }
 
@@ -64,8 +81,14 @@ type clientState struct {
 	lastSequence uint64
 	ackedThrough uint64
 	// replies holds the unacknowledged responses in sequence order.
+	//
+	// Invariant: each sequence number is unique, above ackedThrough by at most ReplyWindow, and at most
+	// lastSequence (repliesInWindow).
 	replies []reply
 	// endedWaits holds the unacknowledged wait outcomes in log order.
+	//
+	// Invariant: each has either a token or a reason (outcomesInOrder). Together with the waiters, they
+	// number at most Limits.WaitsPerSession (sessionWithinLimits).
 	endedWaits []WaitOutcome
 	// ages holds the saved ages of deadlock victims in insertion order. See keepAge.
 	ages []ownerAge
