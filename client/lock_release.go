@@ -31,7 +31,8 @@ type release struct {
 // be released once. Do releases its grant automatically.
 //
 // Errors:
-//   - [ErrLost] with [ReasonNotHeld]: the grant was already released or had ended.
+//   - [ErrLost] with [ReasonNotHeld]: the grant was already released or had ended. If the error also
+//     matches [ReasonRevoked], the lock is released in the background.
 //   - [ErrLost] without ReasonNotHeld: the lock is now released, but the grant was lost earlier.
 //   - [ErrOutcomeUnknown]: the call timed out or was canceled. The request continues in the
 //     background, and calling Release again returns its result.
@@ -52,7 +53,11 @@ func (g *Grant) beginRelease() chan error {
 		return done
 	case r == nil && !g.held.releasableLocked():
 		g.detachLocked()
-		done <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: g.held.endCause}
+		endCause := g.held.endCause
+		if g.held.revoked { // even after an earlier loss: the server ends the grant only after the acknowledgment
+			endCause = g.held.revokedError()
+		}
+		done <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: endCause}
 		return done
 	case r == nil:
 		r = g.releaseLocked(nil)

@@ -87,9 +87,12 @@ func (h *held) revokeLocked() {
 		h.margin = nil
 	}
 	h.revoked = true
-	why := &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.by(), Reason: ReasonRevoked}
-	h.endValidityLocked(why)
+	h.endValidityLocked(h.revokedError())
 	h.confirmRevocationLocked()
+}
+
+func (h *held) revokedError() error {
+	return &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.by(), Reason: ReasonRevoked}
 }
 
 // confirmRevocationLocked notifies the server that it can release a revoked lock. It does nothing if

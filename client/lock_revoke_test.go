@@ -147,3 +147,16 @@ func TestRevokedLockRejectsReentry(t *testing.T) {
 		close(yielded)
 	})
 }
+
+// The server holds a revoked grant until this release acknowledges the revocation, so the error must
+// not claim only that the grant has ended.
+func TestReleaseReportsRevocationAfterEarlierLoss(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		g := acquired(t, s.connect(t, "a").session(t).Lock("/a", WithHold(time.Second)))
+		<-g.Context().Done() // the client's deadline is earlier than the server's
+		s.revocation("/a", g.Token())
+		synctest.Wait()
+		require.ErrorIs(t, g.Release(t.Context()), ReasonRevoked)
+	})
+}
