@@ -142,11 +142,20 @@ func askAdmin(ctx context.Context, admin nodeconfig.Admin, path string) (string,
 	if response.StatusCode == http.StatusConflict {
 		return "", coded(exitcode.Failure, "health: %w", nodes.ErrFewVoters)
 	}
+	if response.StatusCode == http.StatusLocked {
+		return "", coded(exitcode.Failure, "health: %w", nodeNeededError(text))
+	}
 	if response.StatusCode != http.StatusOK {
 		return "", coded(exitcode.Failure, "health: %s", text)
 	}
 	return text, nil
 }
+
+// nodeNeededError is a nodes.ErrNeeded with the node's own message.
+type nodeNeededError string
+
+func (e nodeNeededError) Error() string { return string(e) }
+func (nodeNeededError) Unwrap() error   { return nodes.ErrNeeded }
 
 // local replaces a wildcard host in a listen address with localhost.
 func local(listen string) string {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -75,7 +74,7 @@ func awaitStop(timeout time.Duration, ask func(path string) error) (why string, 
 			return nodes.ErrFewVoters.Error(), nil
 		case time.Since(began) >= timeout:
 			return "", rejection
-		case strings.HasSuffix(rejection.Error(), nodes.ErrNeeded.Error()), ask("/readyz") == nil: // an unready node may still vote
+		case errors.Is(rejection, nodes.ErrNeeded), ask("/readyz") == nil: // an unready node may still vote
 			lastUseful = time.Now()
 		case time.Since(lastUseful) >= prestopUnready:
 			return "this node is not serving clients", nil

@@ -3,13 +3,17 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/nodes"
 )
 
@@ -34,7 +38,7 @@ func TestPrestopWaitConditions(t *testing.T) {
 				rejectsFor := map[string]time.Duration{"/may-stop": c.needed, "/readyz": c.unready}
 				_, err := awaitStop(timeout, func(path string) error {
 					if time.Since(began) < rejectsFor[path] {
-						return fmt.Errorf("health: %w", c.rejection)
+						return fmt.Errorf("health: %w; see the log", c.rejection)
 					}
 					return nil
 				})
@@ -42,5 +46,15 @@ func TestPrestopWaitConditions(t *testing.T) {
 				assert.Equal(t, c.waits == timeout, err != nil, err)
 			})
 		})
+	}
+}
+
+func TestNeededNodeIsRecognizedByHTTPStatus(t *testing.T) {
+	for status, body := range map[int]string{http.StatusLocked: "reworded", http.StatusServiceUnavailable: nodes.ErrNeeded.Error()} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, body, status) }))
+		_, err := askAdmin(t.Context(), nodeconfig.Admin{Listen: server.Listener.Addr().String()}, "/may-stop")
+		server.Close()
+		assert.Equal(t, status == http.StatusLocked, errors.Is(err, nodes.ErrNeeded), status)
+		assert.EqualError(t, err, "health: "+body)
 	}
 }

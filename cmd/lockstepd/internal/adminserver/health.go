@@ -46,6 +46,8 @@ func check(ask func() error) http.Handler {
 			code := http.StatusServiceUnavailable
 			if errors.Is(err, nodes.ErrFewVoters) {
 				code = http.StatusConflict
+			} else if errors.Is(err, nodes.ErrNeeded) {
+				code = http.StatusLocked
 			}
 			w.WriteHeader(code)
 			io.WriteString(w, err.Error()+"\n")

@@ -39,6 +39,7 @@ func TestChecks(t *testing.T) {
 		"healthy":           {node{}, "/healthz", http.StatusOK},
 		"stopping":          {node{healthy: errors.New("stopping")}, "/healthz", http.StatusServiceUnavailable},
 		"needed for quorum": {node{ready: nodes.ErrNoQuorum}, "/may-stop", http.StatusServiceUnavailable},
+		"keep running":      {node{ready: nodes.ErrNeeded}, "/may-stop", http.StatusLocked},
 		"too few voters":    {node{ready: nodes.ErrFewVoters}, "/may-stop", http.StatusConflict},
 		"ready":             {node{}, "/readyz", http.StatusOK},
 		"no leader":         {node{ready: errors.New("no leader")}, "/readyz", http.StatusServiceUnavailable},
