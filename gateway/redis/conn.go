@@ -3,7 +3,6 @@ package redis
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"sync/atomic"
 	"time"
@@ -171,7 +170,7 @@ func (c *conn) keepPartial(rest []byte) {
 	case c.login == nil:
 		c.closeWith(errors.New("ERR Protocol error: command too long for an unauthenticated client"))
 	case size == maxCommand:
-		c.closeWith(fmt.Errorf("ERR Protocol error: command exceeds %d bytes: %s", maxCommand, onlyLocks))
+		c.closeWith(errUnsupported("ERR Protocol error: command exceeds %d bytes", maxCommand))
 	case c.mayGrow(4 * size):
 		size *= 4
 	}

@@ -76,7 +76,7 @@ func (c *conn) client(args []string) (reply, error) {
 		const format = "id=%d addr=%s name=%s db=%d user=%s lib-name=%s lib-ver=%s\n"
 		return bulk(fmt.Sprintf(format, c.id, c.socket.RemoteAddr(), c.name, c.db, c.principal(), c.libName, c.libVersion)), nil
 	}
-	return null, errUnknown("subcommand", args[1])
+	return null, errUnknown(classUnknownSubcommand, "subcommand", args[1])
 }
 
 func (c *conn) setInfo(attribute, value string) error {
@@ -147,7 +147,7 @@ func (c *conn) commandInfo(args []string) (reply, error) {
 	case len(args) == 2 && is(args[1], "count"):
 		return integer(int64(len(commands))), nil
 	case len(args) > 1 && !is(args[1], "info"):
-		return null, errUnknown("subcommand", args[1])
+		return null, errUnknown(classUnknownSubcommand, "subcommand", args[1])
 	}
 	names := args[min(2, len(args)):]
 	if len(names) == 0 {

@@ -7,6 +7,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/gateway/redis/lua"
 	"lockstep/internal/prose"
 )
 
@@ -18,43 +19,72 @@ var (
 	errMalformed   = errors.New("ERR Protocol error: invalid length")
 	errLongInline  = errors.New("ERR Protocol error: too big inline request: send it as a RESP array")
 	errNotInScript = errors.New("ERR This Redis command is not allowed from script")
-	errBusy        = errors.New("TRYAGAIN the command was not executed: your principal has exceeded its script CPU share on this node")
-	errAfterToken  = errors.New("ERR call LOCKSTEP.TOKEN last: a script must not write or fail after reading the token of a new key")
+	errBusy        = errorf(classLimited,
+		"TRYAGAIN the command was not executed: your principal has exceeded its script CPU share on this node")
+	errAfterToken = errors.New("ERR call LOCKSTEP.TOKEN last: a script must not write or fail after reading the token of a new key")
 
 	errSyntax        = errors.New("ERR syntax error")
 	errInteger       = errors.New("ERR value is not an integer or out of range")
-	errNoAuth        = errors.New("NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
-	errNoPerm        = errors.New("NOPERM")
-	errNoScript      = errors.New("NOSCRIPT No matching script. Please use EVAL")
-	errValueTooLong  = fmt.Errorf("ERR value exceeds %d bytes: %s", engine.MaxValueBytes, onlyLocks)
-	errTooManyKeys   = fmt.Errorf("ERR a command, script or transaction may use at most %d keys: %s", engine.MaxKeysAtOnce, onlyLocks)
-	errTooManyValues = fmt.Errorf("ERR a command, script or transaction may set at most %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
+	errNoAuth        = errorf(classUnauthenticated, "NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
+	errNoPerm        = errorf(classForbidden, "NOPERM")
+	errNoScript      = errorf(classExpected, "NOSCRIPT No matching script. Please use EVAL")
+	errValueTooLong  = errUnsupported("ERR value exceeds %d bytes", engine.MaxValueBytes)
+	errTooManyKeys   = errUnsupported("ERR a command, script or transaction may use at most %d keys", engine.MaxKeysAtOnce)
+	errTooManyValues = errUnsupported("ERR a command, script or transaction may set at most %d keys", engine.MaxLocksAtOnce)
 	errOverflow      = errors.New("ERR increment or decrement would overflow")
-	errTooManySteps  = fmt.Errorf("ERR this transaction takes too many steps: %s", onlyLocks)
-	errContended     = errors.New("TRYAGAIN the command was not executed because of contention on its keys")
+	errTooManySteps  = errUnsupported("ERR this transaction takes too many steps")
+	errContended     = errorf(classLimited, "TRYAGAIN the command was not executed because of contention on its keys")
 	errTokenLost     = errors.New("ERR the keys were changed, but the token is unknown: either a new key has already been removed, " +
 		"or the script's changes depend on the token. Acquire the lock again")
 	// errInDoubt and errNoLeader are the prefixes for requests that ran out of time. More clients retry after LOADING than after
 	// TRYAGAIN, so LOADING is used only when a retry is safe.
-	errInDoubt  = errors.New("TRYAGAIN the command may have taken effect, but no leader has confirmed it")
-	errNoLeader = errors.New("LOADING the command was not executed, try again")
+	errInDoubt  = errorf(classUnavailable, "TRYAGAIN the command may have taken effect, but no leader has confirmed it")
+	errNoLeader = errorf(classUnavailable, "LOADING the command was not executed, try again")
 	// errMoving and errMoved must not start with MOVED or ASK, which clients treat as Redis Cluster redirects.
-	errMoving = errors.New("LOADING the command was not executed")
-	errMoved  = errors.New("LOADING the command was not executed because the keys have moved to another cluster")
+	errMoving = errorf(classUnavailable, "LOADING the command was not executed")
+	errMoved  = errorf(classUnavailable, "LOADING the command was not executed because the keys have moved to another cluster")
 	// errNoCapacityForReply is sent when commands were executed but their replies exceed the principal's
 	// memory limit.
-	errNoCapacityForReply = errors.New("TRYAGAIN the command may have taken effect, but your principal has no memory left for the reply")
+	errNoCapacityForReply = errorf(classLimited,
+		"TRYAGAIN the command may have taken effect, but your principal has no memory left for the reply")
 	// errStopping is sent before closing a connection so that the client fails over to another node.
-	errStopping = errors.New("LOADING this node is not serving requests: try another node")
+	errStopping = errorf(classUnavailable, "LOADING this node is not serving requests: try another node")
 	errTimeout  = fmt.Errorf("no response from the leader within %v", commandTimeout)
 )
+
+// classifiedError is an error with a class other than classInvalid. Errors that wrap it inherit the class.
+type classifiedError struct {
+	error
+	class lua.ErrorClass
+}
+
+func errorf(class lua.ErrorClass, format string, args ...any) error {
+	return &classifiedError{fmt.Errorf(format, args...), class}
+}
+
+func classOf(err error) lua.ErrorClass {
+	if e, ok := errors.AsType[*classifiedError](err); ok {
+		return e.class
+	}
+	if e, ok := errors.AsType[*lua.AbortError](err); ok {
+		return e.ErrorClass
+	}
+	if _, ok := errors.AsType[*limitError](err); ok {
+		return classLimited
+	}
+	return classInvalid
+}
+
+func errUnsupported(format string, args ...any) error {
+	return errorf(classUnsupported, "%s: %s", fmt.Sprintf(format, args...), onlyLocks)
+}
 
 func errArity(name string) error {
 	return fmt.Errorf("ERR wrong number of arguments for '%s' command", strings.ToLower(name))
 }
 
-func errUnknown(kind, name string) error {
-	return fmt.Errorf("ERR unknown %s '%.64s': %s", kind, strings.ToValidUTF8(name, "?"), onlyLocks)
+func errUnknown(class lua.ErrorClass, kind, name string) error {
+	return errorf(class, "ERR unknown %s '%.64s': %s", kind, strings.ToValidUTF8(name, "?"), onlyLocks)
 }
 
 // Suggested alternatives for lock libraries that depend on unsupported Redis features.
@@ -72,7 +102,7 @@ const (
 // errUnknownCommand returns an unknown command error. It suggests an alternative if a known lock
 // library uses the command.
 func errUnknownCommand(name string) error {
-	err := errUnknown("command", name)
+	err := errUnknown(classUnknownCommand, "command", name)
 	switch {
 	case option(name, "lpush", "rpush", "blpop", "brpop") != "":
 		return fmt.Errorf("%w. %s", err, listsHint)
@@ -89,7 +119,7 @@ func errUnknownCommand(name string) error {
 }
 
 func errBlocked(path string) error {
-	return fmt.Errorf("ERR the lock is in use through another protocol: run `lockstep explain %s` for details",
+	return errorf(classConflict, "ERR the lock is in use through another protocol: run `lockstep explain %s` for details",
 		prose.ShellArg(path, "PATH"))
 }
 
@@ -97,19 +127,24 @@ func errBlocked(path string) error {
 func errRejected(r *lockstepv1.Rejection) error {
 	switch reason := r.GetReason(); {
 	case reason == lockstepv1.Reason_REASON_FORBIDDEN && r.GetPermission() == "force":
-		return errors.New("NOPERM the key belongs to another principal: " + r.GetDetail())
+		return errorf(classForbidden, "NOPERM the key belongs to another principal: %s", r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_FORBIDDEN:
 		return fmt.Errorf("%w %s", errNoPerm, r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_HELD:
-		return errors.New("ERR the key cannot be overwritten while a client using another protocol is waiting for its lock: delete the key")
+		return errorf(classConflict,
+			"ERR the key cannot be overwritten while a client using another protocol is waiting for its lock: delete the key")
 	case reason == lockstepv1.Reason_REASON_LEASE_ENDED:
-		return errors.New("ERR the key has expired or the cluster was restored: stop the protected work and delete the key. " +
+		return errorf(classConflict, "ERR the key has expired or the cluster was restored: stop the protected work and delete the key. "+
 			"If it is a fencing counter, read docs/guides/migrate-from-redis.md first")
 	case reason == lockstepv1.Reason_REASON_MOVING:
 		return fmt.Errorf("%w: %s", errMoving, r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_MOVED:
 		return fmt.Errorf("%w: use the Redis port of cluster %s, which runs on %s",
 			errMoved, r.GetCluster(), strings.Join(r.GetAddresses(), ", "))
+	case reason == lockstepv1.Reason_REASON_QUOTA, reason == lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED:
+		return errorf(classLimited, "ERR %s", r.GetDetail())
+	case reason == lockstepv1.Reason_REASON_REVOKED:
+		return errorf(classConflict, "ERR %s", r.GetDetail())
 	default:
 		return errors.New("ERR " + r.GetDetail())
 	}

@@ -31,7 +31,7 @@ type login struct {
 
 func (l *login) reserve(bytes int) error {
 	if err := l.account.Reserve(bytes); err != nil {
-		return fmt.Errorf("TRYAGAIN %s", causeOf(err))
+		return errorf(classLimited, "TRYAGAIN %s", causeOf(err))
 	}
 	l.reserved += bytes
 	return nil
@@ -50,7 +50,7 @@ func (c *conn) autoLogIn() {
 			Issued: time.Unix(1, 0), // use a fixed time so that revocations still apply after a restart
 		}
 	case err != nil:
-		c.authErr = fmt.Errorf("NOAUTH %w", err)
+		c.authErr = errorf(classUnauthenticated, "NOAUTH %v", err)
 		return
 	}
 	if err := c.logIn(peer); err != nil {
@@ -122,11 +122,11 @@ func (c *conn) notAdmitted(rejected string, err error) error {
 		if c.authFailures >= maxAuthFailures {
 			c.closing = true
 		}
-		return fmt.Errorf("%s %s", rejected, p.GetDetail())
+		return errorf(classUnauthenticated, "%s %s", rejected, p.GetDetail())
 	}
 	c.closing = true // the next commands would get NOAUTH, which no client retries
 	if p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
-		return fmt.Errorf("ERR max number of clients reached: %s", p.GetDetail())
+		return errorf(classLimited, "ERR max number of clients reached: %s", p.GetDetail())
 	}
 	if p.GetCode() == lockstepv1.Code_CODE_NO_LEADER {
 		return fmt.Errorf("%w: %s", errNoLeader, p.GetDetail())

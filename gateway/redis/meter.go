@@ -2,7 +2,6 @@ package redis
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,54 +13,58 @@ import (
 // Many lock libraries treat any error as "lock is busy". The node logs and counts errors so that they
 // don't go unnoticed.
 
+// errorLogPause is the minimum interval between log messages for the same reason.
+const errorLogPause = 10 * time.Second
+
+// These classes determine how an error reply is counted and logged.
 const (
-	// errorLogPause is the minimum interval between log messages for the same reason.
-	errorLogPause = 10 * time.Second
-	// maxClassified limits how much of an error message is searched, since scripts can return long errors.
-	maxClassified = 256
+	classInvalid lua.ErrorClass = iota // the default, which includes a script's own errors
+	classExpected
+	classUnknownCommand
+	classUnknownSubcommand
+	classUnauthenticated
+	classForbidden
+	classUnavailable
+	classLimited
+	classConflict
+	classUnsupported
 )
 
-// errorClass is a kind of error reply.
-type errorClass struct {
-	// marks are the substrings that identify the class.
-	marks []string
-	// reason identifies the class in logs and metrics. It is empty for errors that are a normal part of
-	// the protocol.
+// errorLabels describes an error class in logs and metrics.
+type errorLabels struct {
+	// reason is empty for errors that are a normal part of the protocol.
 	reason  string
 	outcome serve.Outcome
 }
 
-// errorClasses is searched in order. The last entry is a catch-all.
-var errorClasses = []errorClass{
-	{[]string{"NOSCRIPT", "EXECABORT"}, "", serve.OutcomeRejected},
-	{[]string{"unknown command"}, "unknown_command", serve.OutcomeInvalid},
-	{[]string{"unknown subcommand"}, "unknown_subcommand", serve.OutcomeInvalid},
-	{[]string{"NOAUTH", "WRONGPASS"}, "unauthenticated", serve.OutcomeDenied},
-	{[]string{"NOPERM"}, "forbidden", serve.OutcomeDenied},
-	{[]string{errInDoubt.Error()}, "unavailable", serve.OutcomeFailed},
-	{[]string{"TRYAGAIN", "the quota", "the limit", "max number of clients"}, "limited", serve.OutcomeLimited},
-	{[]string{"LOADING"}, "unavailable", serve.OutcomeFailed},
-	{[]string{"another protocol", "the key has expired", "being revoked"}, "conflict", serve.OutcomeRejected},
-	{[]string{onlyLocks}, "unsupported", serve.OutcomeInvalid},
-	{[]string{""}, "invalid", serve.OutcomeInvalid},
+var labelsByClass = [...]errorLabels{
+	classInvalid:           {"invalid", serve.OutcomeInvalid},
+	classExpected:          {"", serve.OutcomeRejected},
+	classUnknownCommand:    {"unknown_command", serve.OutcomeInvalid},
+	classUnknownSubcommand: {"unknown_subcommand", serve.OutcomeInvalid},
+	classUnauthenticated:   {"unauthenticated", serve.OutcomeDenied},
+	classForbidden:         {"forbidden", serve.OutcomeDenied},
+	classUnavailable:       {"unavailable", serve.OutcomeFailed},
+	classLimited:           {"limited", serve.OutcomeLimited},
+	classConflict:          {"conflict", serve.OutcomeRejected},
+	classUnsupported:       {"unsupported", serve.OutcomeInvalid},
 }
 
 // ErrorReasons returns the reasons that a Server passes to serve.Meter.RedisError.
 func ErrorReasons() (reasons []string) {
-	for _, class := range errorClasses {
-		if class.reason != "" && !slices.Contains(reasons, class.reason) {
-			reasons = append(reasons, class.reason)
+	for _, labels := range labelsByClass {
+		if labels.reason != "" {
+			reasons = append(reasons, labels.reason)
 		}
 	}
 	return reasons
 }
 
-// classify returns the class of the first error in a reply, or nil. It also searches arrays, since
+// classify returns the labels for the first error in a reply, or nil. It also searches arrays, since
 // EXEC returns nested errors.
-func classify(r reply) *errorClass {
+func classify(r reply) *errorLabels {
 	if r.Kind == lua.Error {
-		has := func(mark string) bool { return strings.Contains(r.Text[:min(len(r.Text), maxClassified)], mark) }
-		return &errorClasses[slices.IndexFunc(errorClasses, func(class errorClass) bool { return slices.ContainsFunc(class.marks, has) })]
+		return &labelsByClass[r.ErrorClass]
 	}
 	for i := range r.Items {
 		if r.Items[i].Kind == lua.Error {
@@ -74,7 +77,7 @@ func classify(r reply) *errorClass {
 // errorReply pairs an error with the index of the call that caused it.
 type errorReply struct {
 	index int
-	*errorClass
+	*errorLabels
 }
 
 // measure records metrics for a batch of calls and for any errors written since the previous batch.

@@ -21,6 +21,9 @@ func TestCommandsCountOnceWithTheirOutcome(t *testing.T) {
 		assert.Equal(t, want{"redis ok": 2, "redis invalid": 1, "error invalid": 1}, counts("a", "GET k", "SET k v what", "GET k"))
 		assert.Equal(t, want{"redis ok": 2, "redis invalid": 1, "error invalid": 1}, counts("a", "MULTI", "SET k v what", "EXEC"))
 		assert.Equal(t, want{"redis invalid": 2, "error unknown_command": 2}, counts("a", "HSET k f v", `EVAL "redis.call('hset')" 0`))
+		assert.Equal(t, want{"redis invalid": 1, "error unknown_command": 1}, counts("a", `EVAL "return redis.pcall('hset')" 0`))
+		assert.Equal(t, want{"redis invalid": 2, "error invalid": 2},
+			counts("a", `EVAL "return {err='NOPERM x'}" 0`, `EVAL "error('over the limit')" 0`), "a script's own text is not classified")
 		assert.Equal(t, want{"redis rejected": 1}, counts("a", "EVALSHA "+strings.Repeat("0", 40)+" 0"))
 		assert.Equal(t, want{"redis denied": 1, "error forbidden": 1}, counts("reader", "SET other v"))
 		assert.Equal(t, want{"redis denied": 2, "error unauthenticated": 2, "redis login": 1}, counts("", "AUTH wrong", "GET k"))

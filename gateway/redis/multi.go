@@ -2,7 +2,6 @@ package redis
 
 import (
 	"errors"
-	"fmt"
 
 	"lockstep/engine"
 	"lockstep/gateway/redis/lua"
@@ -42,7 +41,7 @@ func (c *conn) enqueue(next call) reply {
 	case next.onKeys == nil:
 		err = errors.New("ERR Command not allowed inside a transaction")
 	case len(m.queued) == maxBatch || m.bytes+size > maxCommand:
-		err = fmt.Errorf("ERR a transaction may have at most %d commands and %d bytes: %s", maxBatch, maxCommand, onlyLocks)
+		err = errUnsupported("ERR a transaction may have at most %d commands and %d bytes", maxBatch, maxCommand)
 	default:
 		err = c.reserveForMulti(size)
 		if err == nil {
@@ -68,7 +67,7 @@ func (c *conn) exec([]string) {
 	}
 	defer c.endMulti()
 	if c.multi.aborted {
-		c.out.reply(failure(errors.New("EXECABORT Transaction discarded because of previous errors")))
+		c.out.reply(failure(errorf(classExpected, "EXECABORT Transaction discarded because of previous errors")))
 	} else if r := c.atomically(c.multi.run); r.Kind == lua.Null {
 		c.out.null("*-1\r\n")
 	} else {

@@ -1,9 +1,6 @@
 package redis
 
-import (
-	"errors"
-	"time"
-)
+import "time"
 
 // Redis clients keep using an open connection even if it only returns errors. An unavailable node
 // therefore closes its connections, so that clients reconnect to another node through the load
@@ -17,7 +14,8 @@ const (
 	outageAfter = 4
 )
 
-var errOutage = errors.New("LOADING this node has no leader or is unhealthy, and the command was not executed: connect to another node")
+var errOutage = errorf(classUnavailable,
+	"LOADING this node has no leader or is unhealthy, and the command was not executed: connect to another node")
 
 // watchNode closes the connections during an outage, until the Server is closed.
 func (s *Server) watchNode() {

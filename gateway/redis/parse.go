@@ -58,7 +58,7 @@ func (c *conn) precheck(in []byte) error {
 			}
 			words = 10*words + int(in[i]-'0')
 			if words > maxArguments {
-				return fmt.Errorf("ERR Protocol error: a command has more than %d arguments: %s", maxArguments, onlyLocks)
+				return errUnsupported("ERR Protocol error: a command has more than %d arguments", maxArguments)
 			}
 		}
 	default:

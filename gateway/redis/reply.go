@@ -32,7 +32,9 @@ func bulks(texts ...string) []reply {
 }
 
 // failure converts err to an error reply. The message must start with a Redis error code.
-func failure(err error) reply { return reply{Kind: lua.Error, Text: err.Error()} }
+func failure(err error) reply {
+	return reply{Kind: lua.Error, ErrorClass: classOf(err), Text: err.Error()}
+}
 
 func boolean(is bool) reply {
 	if is {
@@ -64,8 +66,8 @@ type writer struct {
 
 // reply writes the reply to a command.
 func (w *writer) reply(r reply) {
-	if class := classify(r); class != nil {
-		w.errors = append(w.errors, errorReply{w.replied, class})
+	if labels := classify(r); labels != nil {
+		w.errors = append(w.errors, errorReply{w.replied, labels})
 	}
 	w.replied++
 	w.encode(r)

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,9 +32,9 @@ const (
 
 var (
 	errCursor      = errors.New("ERR invalid cursor")
-	errLongPattern = fmt.Errorf("ERR pattern exceeds %d bytes: %s", maxPattern, onlyLocks)
-	errLongListing = fmt.Errorf("ERR the command would read more than %d keys, so use a pattern with a longer prefix, "+
-		"or `lockstep locks`: %s", maxExamined, onlyLocks)
+	errLongPattern = errUnsupported("ERR pattern exceeds %d bytes", maxPattern)
+	errLongListing = errUnsupported("ERR the command would read more than %d keys, so use a pattern with a longer prefix, "+
+		"or `lockstep locks`", maxExamined)
 )
 
 // countKeys implements DBSIZE.

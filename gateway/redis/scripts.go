@@ -94,5 +94,5 @@ func (c *conn) script(args []string) (reply, error) {
 	case is(args[1], "load"), is(args[1], "exists"):
 		return null, errArity("script|" + args[1])
 	}
-	return null, errUnknown("subcommand", args[1])
+	return null, errUnknown(classUnknownSubcommand, "subcommand", args[1])
 }

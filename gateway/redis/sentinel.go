@@ -27,7 +27,7 @@ func (c *conn) respondAsSentinel(args []string) error {
 	subcommand := option(args[1], "get-master-addr-by-name", "master", "masters", "sentinels", "replicas", "slaves")
 	switch {
 	case subcommand == "" || cfg.Address == "":
-		return errUnknown("subcommand", args[1])
+		return errUnknown(classUnknownSubcommand, "subcommand", args[1])
 	case subcommand == "masters" && len(args) != 2, subcommand != "masters" && len(args) != 3:
 		return errArity("sentinel|" + subcommand)
 	case subcommand == "sentinels":

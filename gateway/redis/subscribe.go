@@ -17,7 +17,7 @@ import (
 var sentinelChannel = regexp.MustCompile(`^(|[-+]|\[-\+\])(switch-master|[so]down|sentinel|reboot|(slave|replica)(-reconf-done)?)$`)
 
 var (
-	errChannel    = fmt.Errorf("ERR only Sentinel channels are supported: %s. %s", onlyLocks, messagesHint)
+	errChannel    = fmt.Errorf("%w. %s", errUnsupported("ERR only Sentinel channels are supported"), messagesHint)
 	errSubscribed = errors.New("ERR only (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT are allowed while the connection has subscriptions")
 )
 

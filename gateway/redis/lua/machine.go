@@ -96,7 +96,7 @@ func (m *machine) newObject(typeName string) *object {
 		return &object{typeName: typeName, id: m.objects}
 	}
 	o := &m.prealloc[m.objects-1]
-	o.typeName, o.id = typeName, m.objects
+	o.typeName, o.id, o.errorClass = typeName, m.objects, 0
 	return o
 }
 

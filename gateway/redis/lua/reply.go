@@ -13,12 +13,18 @@ const (
 	Array               // Items
 )
 
+// ErrorClass is a category of errors that the Host defines. Scripts cannot read or set it.
+type ErrorClass uint8
+
 // A Reply is the result of a command or a script.
 type Reply struct {
-	Kind  Kind
-	Int   int64
-	Text  string
-	Items []Reply
+	Kind Kind
+	// ErrorClass is chosen by the Host for its error replies, and is preserved if a script raises or
+	// returns them. It is 0 for a script's own errors.
+	ErrorClass ErrorClass
+	Int        int64
+	Text       string
+	Items      []Reply
 }
 
 func (m *machine) fromReply(r Reply) value {
@@ -31,7 +37,9 @@ func (m *machine) fromReply(r Reply) value {
 	case Status:
 		return m.wrap("ok", r.Text)
 	case Error:
-		return m.wrap("err", r.Text)
+		v := m.wrap("err", r.Text)
+		v.obj.errorClass = r.ErrorClass
+		return v
 	case Array:
 		t := m.newObject("table")
 		for i, item := range r.Items {
@@ -72,7 +80,9 @@ func (m *machine) tableReply(t *object, depth int) Reply {
 		exceed("returns tables more than %d deep", maxReplyDepth)
 	}
 	if v := t.get(m, text("err")); v.isString() {
-		return m.lineReply(Error, v.str)
+		r := m.lineReply(Error, v.str)
+		r.ErrorClass = t.errorClass
+		return r
 	}
 	if v := t.get(m, text("ok")); v.isString() {
 		return m.lineReply(Status, v.str)

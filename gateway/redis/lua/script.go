@@ -39,6 +39,15 @@ func Compile(source string) (*Script, error) {
 // NoWrites reports whether the script's first line has the no-writes flag. The Host must enforce it.
 func (s *Script) NoWrites() bool { return s.noWrites }
 
+// AbortError is returned by Run if a script raises an error or exceeds a limit.
+type AbortError struct {
+	// ErrorClass is 0 unless the script raised an error reply from the Host.
+	ErrorClass ErrorClass
+	message    string
+}
+
+func (e *AbortError) Error() string { return e.message }
+
 var machines = sync.Pool{New: func() any { return new(machine) }}
 
 // Run executes the script and returns its reply and its cost. It is safe for concurrent use. The result depends only on keys,
@@ -58,8 +67,11 @@ func (s *Script) Run(host Host, class Class, keys, args []string) (reply Reply, 
 	if _, atBound := failure.(exceeded); atBound && class == Light {
 		err = ErrHeavy
 	} else if failure != nil {
-		//nolint:revive,staticcheck // Redis ends this text with a full stop.
-		err = fmt.Errorf("%s script: %s, on @user_script:%d.", oneLine(describe(failure)), s.digest, m.line)
+		abort := &AbortError{message: fmt.Sprintf("%s script: %s, on @user_script:%d.", oneLine(describe(failure)), s.digest, m.line)}
+		if t, ok := failure.(thrown); ok && t.value.isTable() {
+			abort.ErrorClass = t.value.obj.errorClass
+		}
+		err = abort
 	}
 	used = Usage{Steps: min(m.steps, maxSteps-class.fewerSteps), Bytes: min(m.memory, maxMemory)}
 	m.reset()

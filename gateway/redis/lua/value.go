@@ -18,8 +18,9 @@ type value struct {
 
 // An object is a table or a function.
 type object struct {
-	typeName string
-	id       int // printed instead of an address; 0 for the read-only objects that all runs share
+	typeName   string
+	id         int        // printed instead of an address; 0 for the read-only objects that all runs share
+	errorClass ErrorClass // set if this table holds an error reply from the Host
 	table
 	run func(m *machine, args []value) // pushes the results; nil unless this is a function
 }
