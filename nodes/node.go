@@ -136,8 +136,7 @@ func (n *Node) build() error {
 	cfg, deps := n.cfg, n.deps
 	n.rand = rand.New(rand.NewPCG(deps.Rand.Uint64(), deps.Rand.Uint64()))
 	var err error
-	unreadable := func(reason string) { deps.Halt(errors.New(reason)) }
-	n.replica, err = replica.New(cfg.engine(), deps.Logger, unreadable)
+	n.replica, err = replica.New(cfg.engine(), deps.Logger, deps.Halt)
 	if err != nil {
 		return err
 	}

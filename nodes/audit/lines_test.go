@@ -36,7 +36,7 @@ type server struct {
 
 func newServer(t *testing.T, last, through audit.Position) *server {
 	t.Helper()
-	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { t.Error("halted: " + reason) })
+	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Error("halted:", reason) })
 	require.NoError(t, err)
 	s := &server{t: t, replica: r, collector: audit.NewCollector("n1", 1, last, through, func() time.Time { return noon.Add(time.Hour) })}
 	r.Subscribe(s.collector)

@@ -195,5 +195,5 @@ func (k *Keeper) MarkCopy() error {
 		"to move a node, stop it before you copy its data; to test with real data, use `lockstepd backup restore FILE --rehearse DIR`",
 		k.cfg.Node, k.formerAddress)
 	save(k.deps.Raft, recordKey, k.record)
-	return outdatedError(k.record.Outdated)
+	return k.record.outdatedError()
 }

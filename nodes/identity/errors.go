@@ -10,6 +10,9 @@ import (
 // ErrOutdated is returned by Open, or passed to Halt, when the disk is found to be a stale copy.
 var ErrOutdated = errors.New("identity: this data directory can no longer be used")
 
+// ErrRolledBack is the ErrOutdated for a disk that is missing data that the node has acknowledged.
+var ErrRolledBack = fmt.Errorf("%w", ErrOutdated)
+
 // AddressError is returned by Open if the only voter advertises an address that its log does not have.
 type AddressError struct{ Node, Advertised, Stored string }
 
@@ -22,8 +25,19 @@ func (e *AddressError) Error() string {
 // errNoIdentity is returned by Open for a disk with a log but no identity. Every disk gets its identity before its first entry.
 var errNoIdentity = errors.New("identity: the disk has a log, but its identity is missing: " + raftwire.ReplaceDiskAdvice("NODE"))
 
-// outdatedError is an ErrOutdated with a detailed message for the operator.
-type outdatedError string
+// detailedError gives a sentinel error a detailed message for the operator.
+type detailedError struct {
+	sentinel error
+	message  string
+}
 
-func (e outdatedError) Error() string { return string(e) }
-func (outdatedError) Unwrap() error   { return ErrOutdated }
+func (e detailedError) Error() string { return e.message }
+func (e detailedError) Unwrap() error { return e.sentinel }
+
+// outdatedError returns the ErrOutdated for a disk that has been disabled.
+func (r record) outdatedError() error {
+	if r.RolledBack {
+		return detailedError{ErrRolledBack, r.Outdated}
+	}
+	return detailedError{ErrOutdated, r.Outdated}
+}

@@ -142,7 +142,7 @@ func Open(cfg Config, deps Deps) (*Keeper, error) {
 		return nil, err
 	}
 	if k.record.Outdated != "" {
-		return nil, fmt.Errorf("%w: %s", ErrOutdated, k.record.Outdated)
+		return nil, fmt.Errorf("%w: %w", ErrOutdated, k.record.outdatedError())
 	}
 	if !k.record.Silent {
 		k.record.Start++
@@ -307,7 +307,7 @@ func (k *Keeper) Proceed() {
 	switch { // the reason for waiting is already recorded, so the results are ignored
 	case k.ready:
 	case !k.haltAt.IsZero() && !k.deps.Clock.Now().Before(k.haltAt):
-		k.deps.Halt(outdatedError(k.record.Outdated))
+		k.deps.Halt(k.record.outdatedError())
 	case k.belongs():
 		k.returned()
 	default:

@@ -37,9 +37,10 @@ func (k *Keeper) checkRollback(node string, m *lockstepv1.DiskMemory) {
 	}
 	testprobe.Reached(testprobe.IdentityRolledBack)
 	k.record.Outdated = fmt.Sprintf("%s; %s reports that %s", copied(k.cfg.Node), node, lost)
+	k.record.RolledBack = true
 	save(k.deps.Raft, recordKey, k.record)
 	if k.ready {
-		k.deps.Halt(outdatedError(k.record.Outdated))
+		k.deps.Halt(k.record.outdatedError())
 	}
 	k.haltAt = k.deps.Clock.Now().Add(haltDelay)
 }

@@ -40,6 +40,8 @@ type record struct {
 	Alone *Recovery `json:"alone,omitempty"`
 	// Outdated, if set, is the reason this disk was permanently disabled.
 	Outdated string `json:"outdated,omitempty"`
+	// RolledBack is set along with Outdated if the disk is missing acknowledged data.
+	RolledBack bool `json:"rolled_back,omitempty"`
 	// Address is the address that the node advertised at its last start.
 	Address string `json:"address,omitempty"`
 	// MovedFrom is the address in the log, while the node is asking to change it to Address.
@@ -87,7 +89,7 @@ func load(raft Raft, key string, v any) (bool, error) {
 		return false, err
 	}
 	if err := json.Unmarshal(data, v); err != nil {
-		return false, fmt.Errorf("identity: %s is corrupt: %w", key, err)
+		return false, fmt.Errorf("identity: %s is %w: %w", key, raftwire.ErrDamaged, err)
 	}
 	return true, nil
 }

@@ -148,5 +148,5 @@ func (k *Keeper) yield(node string, intro *lockstepv1.Introduction) {
 			"back up and restore the surviving cluster to move it to a higher epoch", k.cfg.Node, own.Epoch)
 	}
 	save(k.deps.Raft, recordKey, k.record)
-	k.deps.Halt(outdatedError(k.record.Outdated))
+	k.deps.Halt(k.record.outdatedError())
 }

@@ -18,7 +18,7 @@ import (
 // The node must have its complete log and no snapshot.
 func Diverge(tb testing.TB, stores raftwire.Stores, text string) {
 	tb.Helper()
-	r, err := replica.New(engine.DefaultConfig(Epoch), logger(), func(reason string) { tb.Fatal(reason) })
+	r, err := replica.New(engine.DefaultConfig(Epoch), logger(), func(reason error) { tb.Fatal(reason) })
 	require.NoError(tb, err)
 	machine := &misreader{Replica: r, text: []byte(text)}
 	end, err := raftwire.Replay(stores, machine)

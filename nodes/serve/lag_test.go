@@ -24,7 +24,7 @@ type committingRaft struct {
 func (c committingRaft) CommitIndex() uint64 { return c.index }
 
 func TestLagUsesHighestKnownCommit(t *testing.T) {
-	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { t.Fatal(reason) })
+	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Fatal(reason) })
 	require.NoError(t, err)
 	s := &Server{raft: committingRaft{index: 5}, replica: r, clocks: clocks.Steady()}
 	s.checkLag(&lockstepv1.ReadIndexReply{Index: 3})

@@ -25,7 +25,7 @@ import (
 // holders.
 func fullLock(t *testing.T) (r *replica.Replica, path string, holders int) {
 	t.Helper()
-	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { t.Fatal(reason) })
+	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Fatal(reason) })
 	require.NoError(t, err)
 	apply := func(commands ...engine.Command) {
 		r.Apply(r.Index()+1, 1, replica.AppendEntry(nil, 1, engine.Batch{Commands: commands}))

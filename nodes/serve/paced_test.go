@@ -125,7 +125,7 @@ func TestLargeReadsThatFailWaitButCostNothing(t *testing.T) {
 
 // A long-lived connection can open and close any number of sessions.
 func TestConnectionDropsClosedSessions(t *testing.T) {
-	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { t.Fatal(reason) })
+	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Fatal(reason) })
 	require.NoError(t, err)
 	r.Apply(1, 1, replica.AppendEntry(nil, 1, engine.Batch{Commands: []engine.Command{
 		&engine.OpenSession{SecretHash: [32]byte{1}, TTL: time.Hour, Grace: time.Hour / 2, Principal: "p"},

@@ -1,10 +1,19 @@
 package monitors
 
 import (
+	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
+
+	waltypes "github.com/hashicorp/raft-wal/types"
+
+	"lockstep/engine"
+	"lockstep/nodes/disk/stores"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/identity"
+	"lockstep/nodes/snapshotfile"
+	"lockstep/sim/disk"
 )
 
 var haltsHaveACause = newRule("HaltsHaveACause")
@@ -16,12 +25,17 @@ const (
 	maxInstalls   = 8
 )
 
+// The simulator wraps these errors around a failure to start a process.
+var (
+	ErrOpenDisk   = errors.New("cannot open the disk")
+	ErrCreateNode = errors.New("cannot create the node")
+)
+
 // corruptionSymptoms lists the halt reasons expected after corruption. A truncated log looks like a
 // stale disk copy.
-var corruptionSymptoms = []string{
-	"damaged", "corrupt", "cannot open the disk", "cannot create the node",
-	"failed to read entry", "failed to restore snapshot",
-	"missing data that the node has acknowledged",
+var corruptionSymptoms = []error{
+	raftwire.ErrDamaged, stores.ErrDamaged, snapshotfile.ErrDamaged, engine.ErrCorrupt, waltypes.ErrCorrupt,
+	ErrOpenDisk, ErrCreateNode, raftwire.ErrReadEntry, raftwire.ErrRestoreSnapshot, identity.ErrRolledBack,
 }
 
 // FaultHistory describes the faults that have affected a process.
@@ -35,26 +49,26 @@ type FaultHistory struct {
 
 // Halted checks that an injected fault explains why a node halted. Otherwise, restarts would hide bugs
 // that nodes detect themselves.
-func (i *Checker) Halted(node, reason string, had FaultHistory) {
+func (i *Checker) Halted(node string, reason error, had FaultHistory) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	says := func(words string) bool { return strings.Contains(reason, words) }
+	is := func(cause error) bool { return errors.Is(reason, cause) }
 	n := i.raft.nodes[node]
 	var caused bool
 	switch {
-	case i.raft.rotten[node] && slices.ContainsFunc(corruptionSymptoms, says):
+	case i.raft.rotten[node] && slices.ContainsFunc(corruptionSymptoms, is):
 		caused = true
-	case says("stuck leadership transfer"):
+	case is(raftwire.ErrTransferStuck):
 		caused = n.led && i.now()-n.opened >= transferBound
-	case says("times without making progress"):
+	case is(raftwire.ErrSnapshotLoop):
 		caused = slices.ContainsFunc(slices.Collect(maps.Values(n.installs)), func(times int) bool { return times >= maxInstalls })
-	case says("the disk is stalled"):
+	case is(raftwire.ErrDiskStalled):
 		caused = had.Delayed
-	case says("missing data that the node has acknowledged"):
+	case is(identity.ErrRolledBack):
 		caused = had.OldCopy
 		i.require(oldCopiesStayOut, n.outdated, "%s halted on a stale disk copy without marking it as stale", node)
-	case says("no space left"), says("input/output error"), says("sealed"):
+	case is(disk.ErrNoSpace), is(disk.ErrSync), is(waltypes.ErrSealed):
 		caused = had.FailingDisk
 	}
-	i.require(haltsHaveACause, caused, "%s halted unexpectedly: %s", node, reason)
+	i.require(haltsHaveACause, caused, "%s halted unexpectedly: %v", node, reason)
 }

@@ -1,6 +1,7 @@
 package monitors
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -244,4 +245,12 @@ func TestProcessPausedInStoreDoesNotBlock(t *testing.T) {
 	close(log.resumed)
 	<-opened
 	assert.True(t, i.raft.nodes["n1"].holds(entryID{1, 1}))
+}
+
+func TestHaltCausesDoNotDependOnWording(t *testing.T) {
+	c := newTestCluster(t)
+	c.Halted("n1", &raftwire.StoreError{Err: raftwire.ErrDiskStalled}, FaultHistory{Delayed: true})
+	assert.Empty(t, c.Report().Findings)
+	c.Halted("n1", errors.New(raftwire.ErrDiskStalled.Error()), FaultHistory{Delayed: true})
+	assert.Len(t, c.Report().Findings, 1)
 }

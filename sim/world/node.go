@@ -3,6 +3,7 @@ package world
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"runtime"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"lockstep/nodes/group/raftwire"
 	"lockstep/sim/disk"
 	"lockstep/sim/leakcheck"
+	"lockstep/sim/monitors"
 	"lockstep/sim/monitors/serving"
 	"lockstep/sim/sandbox"
 	"lockstep/transport"
@@ -119,7 +121,7 @@ func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Networ
 		(&impostor{node: n, net: net}).run(ctx)
 		return
 	}
-	halt := func(reason string) {
+	halt := func(reason error) {
 		n.exit(g, history.ProcessHalted, reason)
 		runtime.Goexit()
 	}
@@ -132,11 +134,11 @@ func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Networ
 	g.Pass() // a process that has crashed already must not lock the disk
 	life, err := n.disk.Open(disk.Process{Pass: pass})
 	if err != nil {
-		halt("cannot open the disk: " + err.Error())
+		halt(fmt.Errorf("%w: %w", monitors.ErrOpenDisk, err))
 	}
 	process, err := n.build(g, net, life.Stores(), logger, incarnation, halt)
 	if err != nil {
-		halt("cannot create the node: " + err.Error())
+		halt(fmt.Errorf("%w: %w", monitors.ErrCreateNode, err))
 	}
 	if !n.installed(g, process, life) {
 		return
@@ -153,10 +155,10 @@ func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Networ
 	case isMismatch && !n.intruder && strings.Contains(mismatch.Stored+mismatch.Advertised, aliasMark):
 		n.correctAdvertise(g, mismatch.Stored, cause == nil /* restart */)
 	case err != nil && cause == nil:
-		halt("the node ended: " + err.Error())
+		halt(fmt.Errorf("the node ended: %w", err))
 	default:
 		n.checkStop(g, err)
-		n.exit(g, history.ProcessStopped, "")
+		n.exit(g, history.ProcessStopped, nil)
 	}
 }
 
@@ -199,7 +201,7 @@ func (n *node) initCluster(ctx context.Context, g *sandbox.Sandbox, process *nod
 const maxInitPause = 2 * time.Second
 
 func (n *node) build(
-	g *sandbox.Sandbox, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(string),
+	g *sandbox.Sandbox, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(error),
 ) (*nodes.Node, error) {
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
@@ -222,7 +224,7 @@ func (n *node) build(
 		Clocks:  n.clocks.Clocks(g),
 		Rand:    random.New(w.plan.Seed, random.ForNodes, n.number<<16+incarnation),
 		Logger:  logger,
-		Halt:    func(reason error) { halt(reason.Error()) },
+		Halt:    halt,
 		Applied: seen,
 		Audit:   n.openAudit(g),
 		Bug:     func(what string) { panic("a node could not answer a request: " + what) },
@@ -248,11 +250,15 @@ func (n *node) installed(g *sandbox.Sandbox, process *nodes.Node, life *disk.Lif
 }
 
 // exit cleans up after a halt or graceful shutdown, unless the process has already crashed.
-func (n *node) exit(g *sandbox.Sandbox, fate history.ProcessFate, reason string) {
+func (n *node) exit(g *sandbox.Sandbox, fate history.ProcessFate, reason error) {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	if n.gate == g {
-		n.world.recordProcess(n.name, fate, reason)
+		var message string
+		if reason != nil {
+			message = reason.Error()
+		}
+		n.world.recordProcess(n.name, fate, message)
 		if fate == history.ProcessHalted && !n.intruder {
 			n.world.deps.Monitors.Halted(n.name, reason, n.faultHistory(n.world.plan.Settings.WriteDeadline))
 		}

@@ -154,7 +154,7 @@ func (n *node) wall() time.Time { return n.clocks.Clocks(sandbox.New()).Wall() }
 // recordRest records any log entries that were never applied.
 func (w *World) recordRest(stores raftwire.Stores) error {
 	machine, err := replica.New(engine.Config{Epoch: firstEpoch, Limits: engineLimits(w.plan.Settings)},
-		w.deps.Logger, func(reason string) { panic("world: " + reason) })
+		w.deps.Logger, func(reason error) { panic("world: " + reason.Error()) })
 	if err != nil {
 		return err
 	}

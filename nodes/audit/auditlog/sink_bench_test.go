@@ -48,7 +48,7 @@ const clients = 16
 
 func newBusy(b *testing.B, log *Log) *busy {
 	b.Helper()
-	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { b.Error(reason) })
+	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { b.Error(reason) })
 	require.NoError(b, err)
 	if log != nil {
 		r.Subscribe(log)

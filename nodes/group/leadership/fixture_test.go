@@ -126,7 +126,7 @@ func simulateOn(t *testing.T, with clocks.Clocks, f func(t *testing.T, s *fakeRa
 		logger := slog.New(slog.NewTextHandler(io.Discard, nil))
 		s := &fakeRaft{t: t, changes: make(chan struct{}, 1), voters: []string{"n1"}, term: 1}
 		var err error
-		s.replica, err = replica.New(engine.DefaultConfig(1), logger, func(reason string) { panic(reason) })
+		s.replica, err = replica.New(engine.DefaultConfig(1), logger, func(reason error) { panic(reason) })
 		require.NoError(t, err)
 		s.tracker = leadership.New("n1",
 			leadership.Config{Propose: propose.DefaultConfig(), Confirm: quorum.DefaultConfig()}, leadership.Deps{

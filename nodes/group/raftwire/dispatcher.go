@@ -248,8 +248,8 @@ func (g *dispatcher) holds(at position) bool {
 
 func (g *dispatcher) noteInstall(at position) {
 	if g.repeats.arrived(at) {
-		g.guard.fatal("received the snapshot (index %d) %d times without making progress because of "+
-			"conflicting log entries; restart the node to discard them", at.index, g.repeats.bound)
+		g.guard.fatal("received the snapshot (index %d) %d times %w because of "+
+			"conflicting log entries; restart the node to discard them", at.index, g.repeats.bound, ErrSnapshotLoop)
 	}
 }
 

@@ -27,6 +27,22 @@ var (
 	ErrStopped = errors.New("raftwire: stopped")
 )
 
+// These errors are wrapped by the reasons passed to Deps.Halt. Their texts are parts of a sentence.
+var (
+	// ErrDamaged means that stored data is corrupt. Open can also return it.
+	ErrDamaged = errors.New("damaged")
+	// ErrReadEntry means that the log store could not return an entry.
+	ErrReadEntry = errors.New("failed to read entry")
+	// ErrRestoreSnapshot means that the state machine could not load a snapshot.
+	ErrRestoreSnapshot = errors.New("failed to restore snapshot")
+	// ErrDiskStalled means that a disk operation exceeded its deadline (rule U5).
+	ErrDiskStalled = errors.New("the disk is stalled")
+	// ErrTransferStuck means that a leadership transfer never finished (rule U3).
+	ErrTransferStuck = errors.New("a stuck leadership transfer")
+	// ErrSnapshotLoop means that the node keeps receiving the same snapshot (rule U4).
+	ErrSnapshotLoop = errors.New("without making progress")
+)
+
 // StoreError is passed to Deps.Halt when a store fails, stalls or returns corrupt data.
 type StoreError struct{ Err error }
 

@@ -77,7 +77,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 		return nil
 	})
 	if err != nil {
-		f.guard.fatal("failed to restore snapshot: %w", err)
+		f.guard.fatal("%w: %w", ErrRestoreSnapshot, err)
 	}
 	return nil
 }

@@ -61,6 +61,5 @@ func (g *guard) watch(operation string) *watchdog {
 
 func (g *guard) stalled(operation string) {
 	testprobe.Reached(testprobe.RaftStoreStalled)
-	g.failed("%s took longer than %v: the disk is stalled; "+
-		"check the disk and restart the node", operation, g.deadline)
+	g.failed("%s took longer than %v: %w; check the disk and restart the node", operation, g.deadline, ErrDiskStalled)
 }

@@ -86,7 +86,7 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return raft.ErrLogNotFound
 	case err != nil:
-		s.guard.failed("log store: failed to read entry %d: %w", index, err)
+		s.guard.failed("log store: %w %d: %w", ErrReadEntry, index, err)
 	}
 	if err := unsealEntry(e, index); err != nil {
 		s.guard.failed("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, ReplaceDiskAdvice("NODE"))

@@ -128,7 +128,7 @@ func Replay(stores Stores, machine Machine) (End, error) {
 func readEntry(log raft.LogStore, index uint64) (*raft.Log, error) {
 	e := new(raft.Log)
 	if err := log.GetLog(index, e); err != nil {
-		return nil, fmt.Errorf("raftwire: failed to read entry %d: %w", index, err)
+		return nil, fmt.Errorf("raftwire: %w %d: %w", ErrReadEntry, index, err)
 	}
 	if err := unsealEntry(e, index); err != nil {
 		return nil, fmt.Errorf("raftwire: entry %d is %w", index, err)

@@ -2,7 +2,6 @@ package raftwire
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 
@@ -25,9 +24,6 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errSeal is wrapped by all data corruption errors.
-var errSeal = errors.New("damaged")
-
 // sealEntry appends e's data and trailer to dst and returns the extended slice.
 func sealEntry(dst []byte, e *raft.Log) []byte {
 	begin := len(dst)
@@ -46,23 +42,23 @@ func entrySum(sealed, extensions []byte) uint32 {
 func unsealEntry(e *raft.Log, index uint64) error {
 	n := len(e.Data) - entryTrailer
 	if n < 0 {
-		return fmt.Errorf("%w: too short (%d bytes)", errSeal, len(e.Data))
+		return fmt.Errorf("%w: too short (%d bytes)", ErrDamaged, len(e.Data))
 	}
 	sum := binary.BigEndian.Uint32(e.Data[len(e.Data)-4:])
 	if got := entrySum(e.Data[:len(e.Data)-4], e.Extensions); got != sum {
-		return fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", errSeal, got, sum)
+		return fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", ErrDamaged, got, sum)
 	}
 	trailer := e.Data[n:]
 	storedIndex, storedTerm := binary.BigEndian.Uint64(trailer), binary.BigEndian.Uint64(trailer[8:])
 	storedType, version := raft.LogType(trailer[16]), trailer[17]
 	switch {
 	case version != sealVersion:
-		return fmt.Errorf("%w: format version %d is unknown", errSeal, version)
+		return fmt.Errorf("%w: format version %d is unknown", ErrDamaged, version)
 	case storedIndex != index || e.Index != index:
-		return fmt.Errorf("%w: entry %d (header: %d) is stored at index %d", errSeal, storedIndex, e.Index, index)
+		return fmt.Errorf("%w: entry %d (header: %d) is stored at index %d", ErrDamaged, storedIndex, e.Index, index)
 	case storedTerm != e.Term || storedType != e.Type:
 		return fmt.Errorf("%w: term %d and type %d in its header, but %d and %d in its trailer",
-			errSeal, e.Term, e.Type, storedTerm, storedType)
+			ErrDamaged, e.Term, e.Type, storedTerm, storedType)
 	}
 	e.Data = e.Data[:n:n]
 	return nil
@@ -80,14 +76,14 @@ func valueSum(key string, sealed []byte) uint32 {
 func unsealValue(key string, sealed []byte) ([]byte, error) {
 	n := len(sealed) - valueTrailer
 	if n < 0 {
-		return nil, fmt.Errorf("%w: too short (%d bytes)", errSeal, len(sealed))
+		return nil, fmt.Errorf("%w: too short (%d bytes)", ErrDamaged, len(sealed))
 	}
 	sum := binary.BigEndian.Uint32(sealed[n+1:])
 	if got := valueSum(key, sealed[:n+1]); got != sum {
-		return nil, fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", errSeal, got, sum)
+		return nil, fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", ErrDamaged, got, sum)
 	}
 	if sealed[n] != sealVersion {
-		return nil, fmt.Errorf("%w: format version %d is unknown", errSeal, sealed[n])
+		return nil, fmt.Errorf("%w: format version %d is unknown", ErrDamaged, sealed[n])
 	}
 	return sealed[:n:n], nil
 }

@@ -109,7 +109,7 @@ func (s *stableStore) load(key string, minBytes int) ([]byte, error) {
 		return nil, fmt.Errorf("raftwire: stable store: %s is %w", key, err)
 	}
 	if len(data) < minBytes {
-		return nil, fmt.Errorf("raftwire: stable store: %s is %w: too short (%d bytes)", key, errSeal, len(data))
+		return nil, fmt.Errorf("raftwire: stable store: %s is %w: too short (%d bytes)", key, ErrDamaged, len(data))
 	}
 	return data, nil
 }

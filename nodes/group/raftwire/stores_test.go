@@ -301,7 +301,7 @@ func TestDamagedTermOrVoteIsRejectedAtTheStart(t *testing.T) {
 				sealed, _ := disk.Get([]byte(key))
 				disk.Set([]byte(key), change(sealed))
 				_, err = openStable(disk, testGuard(h))
-				require.ErrorIs(t, err, errSeal)
+				require.ErrorIs(t, err, ErrDamaged)
 			})
 		}
 	}

@@ -25,8 +25,7 @@ type transfers struct {
 // note records whether a leadership transfer caused Raft to reject a proposal.
 func (t *transfers) note(rejected bool) {
 	if t.stuck(rejected) {
-		t.guard.fatal("a stuck leadership transfer has blocked all proposals for %v; "+
-			"restart the node to clear it", t.bound)
+		t.guard.fatal("%w has blocked all proposals for %v; restart the node to clear it", ErrTransferStuck, t.bound)
 	}
 }
 

@@ -18,7 +18,7 @@ type unreadable string
 
 // Read rebuilds a stopped node's state from its newest snapshot and its log. The caller must set State.Saved.
 func Read(stores raftwire.Stores, limits engine.Limits, logger *slog.Logger) (s State, end raftwire.End, err error) {
-	machine, err := replica.New(engine.Config{Epoch: 1, Limits: limits}, logger, func(reason string) { panic(unreadable(reason)) })
+	machine, err := replica.New(engine.Config{Epoch: 1, Limits: limits}, logger, func(reason error) { panic(unreadable(reason.Error())) })
 	if err != nil {
 		return State{}, raftwire.End{}, err
 	}

@@ -52,7 +52,7 @@ type Sink interface {
 type Replica struct {
 	cfg    engine.Config
 	logger *slog.Logger
-	halt   func(reason string)
+	halt   func(reason error)
 	// proposedAt and origins describe the next entry to be applied. They are only accessed from the
 	// apply goroutine.
 	proposedAt time.Time
@@ -74,7 +74,7 @@ var (
 
 // New returns a replica with an empty engine. halt is called with a reason if the log contains an
 // entry that cannot be applied. It must not return.
-func New(cfg engine.Config, logger *slog.Logger, halt func(reason string)) (*Replica, error) {
+func New(cfg engine.Config, logger *slog.Logger, halt func(reason error)) (*Replica, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (r *Replica) ProposedAt(wall time.Time, note []byte) {
 func (r *Replica) Apply(index, term uint64, data []byte) any {
 	entry, err := DecodeEntry(index, term, data)
 	if err != nil {
-		r.halt(fmt.Sprintf("failed to apply entry %d (term %d): %v (state digest %016x at index %d)",
+		r.halt(fmt.Errorf("failed to apply entry %d (term %d): %w (state digest %016x at index %d)",
 			index, term, err, r.Digest().Sum, r.Digest().Index))
 	}
 	applied := &Applied{Entry: entry, ProposedAt: r.proposedAt, Origins: r.origins}

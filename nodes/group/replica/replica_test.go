@@ -30,7 +30,7 @@ func (s *sink) Restored(e *engine.Engine) { s.restored = append(s.restored, e.In
 
 func newReplica(tb testing.TB) (*replica.Replica, *sink) {
 	tb.Helper()
-	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { tb.Error("halted: " + reason) })
+	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { tb.Error("halted:", reason) })
 	require.NoError(tb, err)
 	s := &sink{}
 	r.Subscribe(s)
@@ -129,8 +129,8 @@ func TestBadBytesHaltTheNodeWithIndexAndDigest(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			halted := make(chan string, 1)
-			r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) {
-				halted <- reason
+			r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) {
+				halted <- reason.Error()
 				runtime.Goexit()
 			})
 			require.NoError(t, err)
