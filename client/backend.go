@@ -74,8 +74,8 @@ func (b internalAPI) SetWaiterOrigin(w *WaiterInfo) { b.cluster.origin().waiter(
 func (b internalAPI) Clock() clockwork.Clock { return b.cluster.mono() }
 
 func (internalAPI) CheckString(op, name, s string) error {
-	if wrong := checkString(name, s); wrong != "" {
-		return invalid(op, "%s", wrong)
+	if err := checkString(name, s); err != nil {
+		return invalid(op, "%v", err)
 	}
 	return nil
 }

@@ -106,11 +106,11 @@ func (c Config) Validate() error {
 	if len(c.Host) > maxHost {
 		reject("Host is too long: %d bytes (maximum %d)", len(c.Host), maxHost)
 	}
-	if wrong := cmp.Or(checkString("Agent", c.Agent), checkString("Host", c.Host)); wrong != "" {
-		reject("%s", wrong)
+	if err := cmp.Or(checkString("Agent", c.Agent), checkString("Host", c.Host)); err != nil {
+		reject("%v", err)
 	}
-	if wrong := checkString("Cluster", c.Cluster); wrong != "" {
-		reject("%s", wrong)
+	if err := checkString("Cluster", c.Cluster); err != nil {
+		reject("%v", err)
 	}
 	if c.Connections < 1 || c.Connections > MaxConnections {
 		reject("invalid Connections %d: must be between 1 and %d", c.Connections, MaxConnections)

@@ -368,17 +368,16 @@ func (e *CompactedError) Unwrap() error {
 	return &Error{Op: "watch", Err: ErrUnavailable, Reason: ReasonCompacted}
 }
 
-// checkString returns a description of the problem if text cannot be sent, or "" otherwise. Invalid
-// UTF-8 must be caught here because it would fail every request on the connection. Other checks, such
-// as path syntax, are left to the server.
-func checkString(name, text string) string {
+// checkString returns an error if text cannot be sent. Invalid UTF-8 must be caught here because it
+// would fail every request on the connection. Other checks, such as path syntax, are left to the server.
+func checkString(name, text string) error {
 	switch {
 	case len(text) > maxStringBytes:
-		return fmt.Sprintf("%s is too long: %d bytes (maximum %d)", name, len(text), maxStringBytes)
+		return fmt.Errorf("%s is too long: %d bytes (maximum %d)", name, len(text), maxStringBytes)
 	case !utf8.ValidString(text):
-		return fmt.Sprintf("%s %q is not valid UTF-8", name, text)
+		return fmt.Errorf("%s %q is not valid UTF-8", name, text)
 	}
-	return ""
+	return nil
 }
 
 // cause returns the context's cancellation cause. An *Error cause belongs to a different request, so

@@ -196,7 +196,7 @@ func (l *Lease) extend(ctx context.Context, op string, ttl time.Duration) error 
 //   - [ErrLost]: the lease had already ended, other than by a recent release.
 //   - [ErrHeld] with [ReasonAdopted]: another handle adopted the lease and still holds it.
 func (l *Lease) Release(ctx context.Context) error {
-	if checkString("the secret", l.secret) != "" {
+	if checkString("the secret", l.secret) != nil {
 		return errSecret("release")
 	}
 	_, err := askLease(ctx, l, l.beginRelease(), (*lockstepv1.NodeFrame).GetDone)
@@ -225,7 +225,7 @@ func errSecret(op string) error { return invalid(op, "the secret must be a strin
 // learn sends q, updates the lease from the response, and reports whether the lease is still queued. Validity is
 // measured from the first send, which is safe because the server computed the remaining time after that.
 func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
-	if checkString("the secret", l.secret) != "" {
+	if checkString("the secret", l.secret) != nil {
 		return false, errSecret(q.op)
 	}
 	response, err := askLease(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)

@@ -139,20 +139,20 @@ func (c *Cluster) newLeaseSecret() string {
 
 // check rejects oversized fields and options that do not apply to leases. The server validates the rest.
 func (r *LeaseRequest) check(o *lockOptions) error {
-	wrong := cmp.Or(o.wrong, checkString("the path", r.Path), checkString("the label", r.Label), checkString("the client kind", r.ClientKind))
+	err := cmp.Or(o.err, checkString("the path", r.Path), checkString("the label", r.Label), checkString("the client kind", r.ClientKind))
 	for _, other := range r.And {
-		wrong = cmp.Or(wrong, checkString("the path", other.Path))
+		err = cmp.Or(err, checkString("the path", other.Path))
 	}
 	switch {
-	case wrong != "":
+	case err != nil:
 	case o.hold != 0 || o.owner != 0 || o.persistent || o.yield.do != nil || o.within != nil:
-		wrong = "Within, WithHold, WithOwner, WithPersistence and WithYield need a session and cannot be used with a lease"
+		err = errors.New("Within, WithHold, WithOwner, WithPersistence and WithYield need a session and cannot be used with a lease")
 	case len(r.Value) > MaxValue:
-		wrong = fmt.Sprintf("the value is too long: %d bytes (maximum %d)", len(r.Value), MaxValue)
+		err = fmt.Errorf("the value is too long: %d bytes (maximum %d)", len(r.Value), MaxValue)
 	default:
 		return CheckRequests(append([]LockRequest{{Path: r.Path}}, r.And...))
 	}
-	return invalid("acquire", "%s", wrong)
+	return invalid("acquire", "%v", err)
 }
 
 func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireLease {

@@ -26,7 +26,7 @@ func (s *Session) Lock(path string, opts ...LockOption) *Lock {
 	if l.owner == 0 {
 		l.owner = s.cluster.newOwner()
 	} else if uint64(l.owner) > s.cluster.lastOwner.Load() {
-		l.options.wrong = fmt.Sprintf("invalid owner %d: must be between 1 and %d, or come from Client.NewOwner",
+		l.options.err = fmt.Errorf("invalid owner %d: must be between 1 and %d, or come from Client.NewOwner",
 			l.owner, firstAutomaticOwner-1)
 	}
 	return l
@@ -117,23 +117,23 @@ func (l *Lock) TryAcquire(ctx context.Context) (*Grant, error) {
 
 // check rejects requests that are oversized, malformed or would self-deadlock. The server validates the rest.
 func (l *Lock) check(ctx context.Context, call *lockCall, o *lockOptions) error {
-	detail := o.wrong
-	if detail == "" {
-		detail = checkString("the path", l.path)
+	err := o.err
+	if err == nil {
+		err = checkString("the path", l.path)
 	}
 	switch {
-	case detail != "":
+	case err != nil:
 	case ctx.Err() != nil:
 		return notSent(ctx, "acquire", l.path, ErrTimeout)
 	case !strings.HasPrefix(l.path, "/"):
-		detail = fmt.Sprintf("invalid path %q: must start with a slash", l.path)
+		err = fmt.Errorf("invalid path %q: must start with a slash", l.path)
 	case o.delay < 0:
-		detail = fmt.Sprintf("the lock delay must not be negative, got %v", o.delay)
+		err = fmt.Errorf("the lock delay must not be negative, got %v", o.delay)
 	case o.yield.do != nil && o.yield.within <= 0:
-		detail = fmt.Sprintf("the WithYield timeout must be positive, got %v", o.yield.within)
+		err = fmt.Errorf("the WithYield timeout must be positive, got %v", o.yield.within)
 	}
-	if detail != "" {
-		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: detail}
+	if err != nil {
+		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: err.Error()}
 	}
 	if err := l.rejectNested(ctx, call, o); err != nil {
 		return err

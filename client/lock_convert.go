@@ -38,13 +38,13 @@ type conversion struct {
 func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error {
 	options := lockOptions{wait: noLimit}.forRequest(opts)
 	if options.priority != 0 {
-		options.wrong = "a conversion has no priority because it is always served before new requests: omit WithPriority"
+		options.err = errors.New("a conversion has no priority because it is always served before new requests: omit WithPriority")
 	}
 	if options.link != "" {
-		options.wrong = "a conversion cannot change the grant's link: omit WithLink"
+		options.err = errors.New("a conversion cannot change the grant's link: omit WithLink")
 	}
-	if options.wrong != "" {
-		return &Error{Op: "convert", Path: g.Path(), Err: ErrInvalid, Detail: options.wrong}
+	if options.err != nil {
+		return &Error{Op: "convert", Path: g.Path(), Err: ErrInvalid, Detail: options.err.Error()}
 	}
 	if err := g.session.link.breaker.reject(ctx, "convert", g.Path(), options.wait); err != nil && !g.Mode().Covers(to) {
 		return err

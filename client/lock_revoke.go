@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -24,7 +25,7 @@ func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) Loc
 	return lockOnlyOption("WithYield", func(o *lockOptions) {
 		o.yield = (yieldConfig{within, do})
 		if do == nil {
-			o.wrong = "the WithYield function is nil"
+			o.err = errors.New("the WithYield function is nil")
 		}
 	})
 }

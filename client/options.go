@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -84,8 +85,8 @@ type lockOptions struct {
 	failIfMoving bool
 	// request is set while per-request options are being applied.
 	request bool
-	// wrong describes an invalid option, if any.
-	wrong string
+	// err describes an invalid option, if any.
+	err error
 }
 
 // noLimit makes a request wait until its context is done.
@@ -124,7 +125,7 @@ func (o lockOptions) waiting(wait time.Duration) lockOptions {
 func lockOnlyOption(name string, set func(*lockOptions)) LockOption {
 	return func(o *lockOptions) {
 		if o.request {
-			o.wrong = name + " cannot be set per request: pass it to Session.Lock or Client.Acquire"
+			o.err = errors.New(name + " cannot be set per request: pass it to Session.Lock or Client.Acquire")
 			return
 		}
 		set(o)
@@ -154,7 +155,7 @@ func WithPermits(n, total uint32) LockOption {
 
 func (o *lockOptions) rejectModeWithPermits() {
 	if o.modeSet && o.permitsSet {
-		o.wrong = modeWithPermits
+		o.err = errors.New(modeWithPermits)
 	}
 }
 
@@ -167,7 +168,7 @@ func WithHold(d time.Duration) LockOption {
 	return lockOnlyOption("WithHold", func(o *lockOptions) {
 		o.hold = d
 		if d <= 0 {
-			o.wrong = fmt.Sprintf("the hold must be positive, got %v: omit WithHold to hold the lock indefinitely", d)
+			o.err = fmt.Errorf("the hold must be positive, got %v: omit WithHold to hold the lock indefinitely", d)
 		}
 	})
 }
@@ -194,7 +195,7 @@ func WithOwner(id OwnerID) LockOption {
 	return lockOnlyOption("WithOwner", func(o *lockOptions) {
 		o.owner = id
 		if id == 0 {
-			o.wrong = "invalid owner 0: must be positive"
+			o.err = errors.New("invalid owner 0: must be positive")
 		}
 	})
 }
@@ -214,7 +215,7 @@ func WithPriority(n uint32) LockOption { return func(o *lockOptions) { o.priorit
 func WithLink(url string) LockOption {
 	return func(o *lockOptions) {
 		o.link = url
-		o.wrong = cmp.Or(o.wrong, checkString("the link", url))
+		o.err = cmp.Or(o.err, checkString("the link", url))
 	}
 }
 
@@ -225,7 +226,7 @@ func WithWait(d time.Duration) LockOption {
 	return func(o *lockOptions) {
 		o.wait = d
 		if d < 0 {
-			o.wrong = fmt.Sprintf("the wait must not be negative, got %v: omit WithWait to wait indefinitely", d)
+			o.err = fmt.Errorf("the wait must not be negative, got %v: omit WithWait to wait indefinitely", d)
 		}
 	}
 }
@@ -238,8 +239,8 @@ type readOptions struct {
 	page     uint32
 	noLeases bool
 	timeout  time.Duration
-	// wrong describes an invalid option, if any.
-	wrong string
+	// err describes an invalid option, if any.
+	err error
 }
 
 // AnyAge can be passed to [ReadStale] to accept arbitrarily stale data.
@@ -252,7 +253,7 @@ func ReadStale(bound time.Duration) ReadOption {
 	return func(o *readOptions) {
 		o.stale = &bound
 		if bound < 0 && bound != AnyAge {
-			o.wrong = fmt.Sprintf("the age must not be negative, got %v: use AnyAge for no limit", bound)
+			o.err = fmt.Errorf("the age must not be negative, got %v: use AnyAge for no limit", bound)
 		}
 	}
 }
@@ -262,7 +263,7 @@ func ReadPageSize(n int) ReadOption {
 	return func(o *readOptions) {
 		o.page = uint32(n)
 		if n < 1 || n > MaxPageSize {
-			o.wrong = fmt.Sprintf("invalid page size %d: must be between 1 and %d", n, MaxPageSize)
+			o.err = fmt.Errorf("invalid page size %d: must be between 1 and %d", n, MaxPageSize)
 		}
 	}
 }
@@ -287,8 +288,8 @@ type watchOptions struct {
 	expects func(*routes.Table) bool
 	changed chan struct{}
 	failure error
-	// wrong describes an invalid option, if any.
-	wrong string
+	// err describes an invalid option, if any.
+	err error
 }
 
 // WatchConfirm enables periodic progress notifications, which distinguish an idle watch from a stalled
@@ -299,7 +300,7 @@ func WatchConfirm(interval time.Duration) WatchOption {
 	return func(o *watchOptions) {
 		o.confirm = interval
 		if interval <= 0 {
-			o.wrong = fmt.Sprintf("the WatchConfirm interval must be positive, got %v", interval)
+			o.err = fmt.Errorf("the WatchConfirm interval must be positive, got %v", interval)
 		}
 	}
 }

@@ -134,14 +134,14 @@ func readAtOwner[A any](
 func readOwn[A any](
 	ctx context.Context, c *Cluster, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (*A, error) {
-	if o.wrong == "" {
-		o.wrong = checkString("the path", path)
+	if o.err == nil {
+		o.err = checkString("the path", path)
 	}
-	if o.wrong == "" && path != "" && path[0] != '/' {
-		o.wrong = fmt.Sprintf("invalid path %q: must start with a slash", path)
+	if o.err == nil && path != "" && path[0] != '/' {
+		o.err = fmt.Errorf("invalid path %q: must start with a slash", path)
 	}
-	if o.wrong != "" {
-		return nil, &Error{Op: op, Err: ErrInvalid, Detail: o.wrong}
+	if o.err != nil {
+		return nil, &Error{Op: op, Err: ErrInvalid, Detail: o.err.Error()}
 	}
 	var q *query
 	send := func(l *link) (*A, error) {

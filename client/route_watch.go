@@ -48,7 +48,7 @@ func (c *Client) startWatch(prefix string, o watchOptions, at location) watchSou
 		err = errForeignPosition
 	}
 	if err != nil {
-		return c.home.reader.watches.add(prefix, watchOptions{wrong: o.wrong, failure: err})
+		return c.home.reader.watches.add(prefix, watchOptions{err: o.err, failure: err})
 	}
 	start := func(cluster *Cluster, o watchOptions) *watch {
 		if o.listing && at.positions[cluster] != nil {

@@ -76,19 +76,19 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 }
 
 func (o sessionOptions) check() error {
-	detail := cmp.Or(checkString("the label", o.label), checkString("the host", o.host), checkString("the client kind", o.kind))
+	err := cmp.Or(checkString("the label", o.label), checkString("the host", o.host), checkString("the client kind", o.kind))
 	switch {
-	case detail != "":
+	case err != nil:
 	case o.ttl <= 0:
-		detail = fmt.Sprintf("the TTL must be positive, got %v", o.ttl)
+		err = fmt.Errorf("the TTL must be positive, got %v", o.ttl)
 	case o.grace < validity.MinGrace(o.ttl):
-		detail = fmt.Sprintf("invalid grace period %v: a TTL of %v needs at least %v for clock drift", o.grace, o.ttl, validity.MinGrace(o.ttl))
+		err = fmt.Errorf("invalid grace period %v: a TTL of %v needs at least %v for clock drift", o.grace, o.ttl, validity.MinGrace(o.ttl))
 	case o.grace >= o.ttl:
-		detail = fmt.Sprintf("invalid grace period %v: must be shorter than the TTL of %v", o.grace, o.ttl)
+		err = fmt.Errorf("invalid grace period %v: must be shorter than the TTL of %v", o.grace, o.ttl)
 	default:
 		return nil
 	}
-	return &Error{Op: "open session", Err: ErrInvalid, Detail: detail}
+	return &Error{Op: "open session", Err: ErrInvalid, Detail: err.Error()}
 }
 
 func (c *Cluster) newOpening(secret []byte) *openRequest {

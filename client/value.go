@@ -98,8 +98,8 @@ type ValueOption func(*valueOptions)
 
 type valueOptions struct {
 	msg *lockstepv1.SetValue
-	// wrong describes an invalid option, if any.
-	wrong string
+	// err describes an invalid option, if any.
+	err error
 }
 
 // IfVersion makes the write fail with ReasonValueChanged unless the value still has version v. If v is
@@ -114,9 +114,9 @@ func ForToken(t Token) ValueOption {
 	return func(o *valueOptions) {
 		switch before := Token(o.msg.GetToken()); {
 		case t == 0:
-			o.wrong = "0 is not a valid token"
+			o.err = errors.New("0 is not a valid token")
 		case before != 0 && before != t:
-			o.wrong = fmt.Sprintf("conflicting tokens %d and %d: a write cannot be for two grants", before, t)
+			o.err = fmt.Errorf("conflicting tokens %d and %d: a write cannot be for two grants", before, t)
 		}
 		o.msg.Token = uint64(t)
 	}
@@ -191,8 +191,8 @@ func (s *Session) setValue(ctx context.Context, path string, data []byte, opts [
 	for _, set := range opts {
 		set(&o)
 	}
-	if o.wrong != "" {
-		return 0, &Error{Op: opWrite, Path: path, Err: ErrInvalid, Detail: o.wrong}
+	if o.err != nil {
+		return 0, &Error{Op: opWrite, Path: path, Err: ErrInvalid, Detail: o.err.Error()}
 	}
 	if len(msg.GetData()) > MaxValue {
 		return 0, &Error{
@@ -214,8 +214,8 @@ func change[A any](ctx context.Context, r *request, get func(*lockstepv1.NodeFra
 	if ctx.Err() != nil {
 		return nil, notSent(ctx, r.op, r.path, ErrUnavailable)
 	}
-	if wrong := checkString("the path", r.path); wrong != "" {
-		return nil, &Error{Op: r.op, Path: r.path, Err: ErrInvalid, Detail: wrong}
+	if err := checkString("the path", r.path); err != nil {
+		return nil, &Error{Op: r.op, Path: r.path, Err: ErrInvalid, Detail: err.Error()}
 	}
 	var response *A
 	r.decider = deciderFunc(func(d decision) {

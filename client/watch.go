@@ -43,7 +43,7 @@ func (c *Cluster) Watch(ctx context.Context, prefix string, opts ...WatchOption)
 	options := watchOptionsOf(prefix, opts)
 	return watchEvents(ctx, func() watchStream {
 		if options.after != nil && !c.hasPosition(*options.after, routes.Route{}) {
-			return c.reader.watches.add(prefix, watchOptions{wrong: options.wrong, failure: errForeignPosition})
+			return c.reader.watches.add(prefix, watchOptions{err: options.err, failure: errForeignPosition})
 		}
 		return c.reader.watches.add(prefix, options)
 	})
@@ -54,7 +54,7 @@ var errForeignPosition = &Error{
 }
 
 func watchOptionsOf(prefix string, opts []WatchOption) watchOptions {
-	options := watchOptions{wrong: checkString("the prefix", prefix)}
+	options := watchOptions{err: checkString("the prefix", prefix)}
 	for _, o := range opts {
 		o(&options)
 	}

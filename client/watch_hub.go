@@ -70,8 +70,8 @@ func (h *watchHub) add(prefix string, o watchOptions) *watch {
 		w.confirmTimer, w.confirmInterval = h.link.cluster.mono().NewTimer(0), o.confirm
 	}
 	switch {
-	case o.wrong != "":
-		w.failLocked(invalid("watch", "%s", o.wrong))
+	case o.err != nil:
+		w.failLocked(invalid("watch", "%v", o.err))
 	case o.failure != nil:
 		w.failLocked(o.failure)
 	case h.closed:

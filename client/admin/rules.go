@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -25,8 +26,8 @@ func (a *Client) SetRules(ctx context.Context, path string, rules ...Rule) error
 	for _, set := range rules {
 		set(&o)
 	}
-	if o.wrong != "" {
-		return &client.Error{Op: op, Path: path, Err: client.ErrInvalid, Detail: o.wrong}
+	if o.err != nil {
+		return &client.Error{Op: op, Path: path, Err: client.ErrInvalid, Detail: o.err.Error()}
 	}
 	f, err := a.backend.Write(ctx, op, path, true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		msg.Header = h
@@ -41,8 +42,8 @@ type Rule func(*ruleOptions)
 
 type ruleOptions struct {
 	msg *lockstepv1.SetRules
-	// wrong describes an invalid rule, if any.
-	wrong string
+	// err describes an invalid rule, if any.
+	err error
 }
 
 // ruleOf returns a Rule that calls set. It rejects zero values, because the protocol treats them as "no change".
@@ -50,7 +51,7 @@ func ruleOf[T comparable](name string, value T, set func(*lockstepv1.SetRules)) 
 	return func(o *ruleOptions) {
 		var zero T
 		if value == zero {
-			o.wrong = "the " + name + " must not be 0: omit the rule to keep the current setting"
+			o.err = errors.New("the " + name + " must not be 0: omit the rule to keep the current setting")
 		}
 		set(o.msg)
 	}

@@ -320,23 +320,23 @@ type usage struct {
 	released bool
 }
 
-// enter registers a new watch. It returns an error message if that would exceed the quota or the
+// enter registers a new watch. It returns an error if that would exceed the quota or the
 // node's limit. A quota of 0 means unlimited.
-func (h *Hub) enter(u *usage, quota uint32, operator func() bool) (rejected string) {
+func (h *Hub) enter(u *usage, quota uint32, operator func() bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	principal, own := u.principal, h.watches[u.principal]
 	switch {
 	case quota > 0 && own >= int(quota):
-		return fmt.Sprintf("%q has reached its quota of watches on this node (%d open): stop a watch or ask an operator to raise the quota",
+		return fmt.Errorf("%q has reached its quota of watches on this node (%d open): stop a watch or ask an operator to raise the quota",
 			principal, own)
 	case !fairshare.FitsOperator(int64(own), 1, int64(h.stats.Watches), maxWatches, operator):
-		return fmt.Sprintf("%q has reached its current limit of %d watches on this node (maximum %d): "+
+		return fmt.Errorf("%q has reached its current limit of %d watches on this node (maximum %d): "+
 			"stop unused watches, watch a common prefix, or use another node",
 			principal, own, maxWatches)
 	}
 	h.addLocked(u, 1)
-	return ""
+	return nil
 }
 
 // leave unregisters a watch.

@@ -38,8 +38,8 @@ func (p *pump) handleRequest(request *lockstepv1.WatchRequest) {
 
 func (p *pump) start(request *lockstepv1.StartWatch) {
 	p.refreshPermissions()
-	if why := p.check(request); why != "" {
-		p.end(request.GetWatch(), lockstepv1.WatchEnded_REASON_INVALID, why)
+	if err := p.check(request); err != nil {
+		p.end(request.GetWatch(), lockstepv1.WatchEnded_REASON_INVALID, err.Error())
 		return
 	}
 	if !p.covers(request.GetPrefix(), request.GetExact()) {
@@ -51,8 +51,8 @@ func (p *pump) start(request *lockstepv1.StartWatch) {
 		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, full)
 		return
 	}
-	if rejected := p.hub.enter(&p.usage, p.acl.QuotaOf(p.deps.Principal).Watches, p.deps.Operator); rejected != "" {
-		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, rejected)
+	if err := p.hub.enter(&p.usage, p.acl.QuotaOf(p.deps.Principal).Watches, p.deps.Operator); err != nil {
+		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, err.Error())
 		return
 	}
 	if !p.begin(request) {
@@ -102,23 +102,20 @@ func (p *pump) begin(request *lockstepv1.StartWatch) bool {
 	return p.join(w)
 }
 
-// check validates a request and returns an error message, or "" if it is valid.
-func (p *pump) check(request *lockstepv1.StartWatch) string {
+// check validates a request.
+func (p *pump) check(request *lockstepv1.StartWatch) error {
 	_, twice := p.watches[request.GetWatch()]
 	switch {
 	case request.GetWatch() == 0:
-		return "invalid watch ID 0: IDs start at 1"
+		return errors.New("invalid watch ID 0: IDs start at 1")
 	case twice:
-		return fmt.Sprintf("watch %d is already running on this stream", request.GetWatch())
+		return fmt.Errorf("watch %d is already running on this stream", request.GetWatch())
 	case request.GetWithListing() && request.GetAfter() != nil:
-		return "cannot request both a listing and a resume position"
+		return errors.New("cannot request both a listing and a resume position")
 	case request.GetPrefix() == lockpath.Root && !request.GetExact():
-		return ""
+		return nil
 	}
-	if err := lockpath.Validate(request.GetPrefix()); err != nil {
-		return err.Error()
-	}
-	return ""
+	return lockpath.Validate(request.GetPrefix())
 }
 
 // mayList waits until the principal is allowed to receive another initial snapshot (see maxListings).

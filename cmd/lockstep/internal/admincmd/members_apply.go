@@ -97,8 +97,8 @@ func (r *reconciler) run(ctx context.Context, noWait bool) error {
 		if err != nil {
 			return err
 		}
-		if why := r.conflict(members); why != "" {
-			return rejectedList(why)
+		if err := r.conflict(members); err != nil {
+			return rejectedList(err.Error())
 		}
 		if i := slices.IndexFunc(members, r.isLeftover); i >= 0 {
 			if err := r.remove(ctx, members[i].Node); err != nil {
@@ -141,22 +141,22 @@ func rejectedList(why string) error {
 	return &client.Error{Op: "apply members", Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: why}
 }
 
-// conflict checks the desired voters for likely mistakes. It returns a description of the problem, or "".
-func (r *reconciler) conflict(members []admin.MemberInfo) string {
+// conflict checks the desired voters for likely mistakes.
+func (r *reconciler) conflict(members []admin.MemberInfo) error {
 	for _, w := range r.wanted {
 		if m, found := memberOf(members, w.Node); found && m.Address != w.Address {
-			return fmt.Sprintf("%s is at %s; to move it, run `lockstep members set-address %s %s`",
+			return fmt.Errorf("%s is at %s; to move it, run `lockstep members set-address %s %s`",
 				m.Node, m.Address, m.Node, prose.ShellArg(w.Address, "ADDRESS"))
 		}
 	}
 	if !slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && r.isWanted(m.Node) }) {
-		return "the list contains none of the current voters; include the voters you want to keep, or use `lockstep members add`"
+		return errors.New("the list contains none of the current voters; include the voters you want to keep, or use `lockstep members add`")
 	}
 	removes := slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && !r.isWanted(m.Node) })
 	if removes && len(r.wanted) < minTolerant && !r.allowFew {
-		return "a cluster with fewer than three voters cannot tolerate a failure; list more voters or confirm with --yes"
+		return errors.New("a cluster with fewer than three voters cannot tolerate a failure; list more voters or confirm with --yes")
 	}
-	return ""
+	return nil
 }
 
 // admit adds or readmits the desired nodes, and returns the ones that are not voters yet.
