@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -151,19 +152,19 @@ func (w *witness) keysReturned(op *keyOperation) {
 	if w.crowded && strings.HasPrefix(op.result.Detail, "ERR max number of clients") {
 		return
 	}
-	if why := op.contradiction(); why != "" {
-		w.broke([]uint64{op.seq, op.ended}, "%s; %s, although %s", op.call, op.result, why)
+	if err := op.contradiction(); err != nil {
+		w.broke([]uint64{op.seq, op.ended}, "%s; %s, although %v", op.call, op.result, err)
 	}
 }
 
-// contradiction describes how the reply conflicts with the log. It returns "" if they agree.
-func (op *keyOperation) contradiction() string {
+// contradiction returns an error if the reply conflicts with the log.
+func (op *keyOperation) contradiction() error {
 	told, value := op.result, op.call.Data
-	unless := func(why string, ever func(history.KeyState) bool) string {
+	unless := func(why string, ever func(history.KeyState) bool) error {
 		if slices.ContainsFunc(op.states, ever) {
-			return ""
+			return nil
 		}
-		return why
+		return errors.New(why)
 	}
 	switch {
 	case told.Error == "ErrHeld":
@@ -171,19 +172,19 @@ func (op *keyOperation) contradiction() string {
 	case told.Error == "ErrNotHeld":
 		return unless("its keys had that value throughout the call", func(s history.KeyState) bool { return s.Data != value })
 	case !op.succeeded() && told.Detail != "" && !circumstantial.MatchString(told.Detail):
-		return "the command is valid"
+		return errors.New("the command is valid")
 	case !op.succeeded():
-		return ""
+		return nil
 	case op.call.Operation == history.OpReadToken:
 		return unless("the key never had that token and value during the call",
 			func(s history.KeyState) bool { return s.Token == told.Token && s.Data == value })
 	case op.change == nil:
-		return "the log does not have that change"
+		return errors.New("the log does not have that change")
 	}
 	for i, s := range op.change.result.Keys.Items() {
 		if told.Token != 0 && told.Part(i).Token != s.Token {
-			return "the log has granted token " + strconv.FormatUint(s.Token, 10)
+			return errors.New("the log has granted token " + strconv.FormatUint(s.Token, 10))
 		}
 	}
-	return ""
+	return nil
 }

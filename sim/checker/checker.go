@@ -4,6 +4,7 @@
 package checker
 
 import (
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -121,17 +122,17 @@ func (j *Result) conclude(small bool) {
 		// Drop inconclusive searches so that they are not mistaken for violations.
 		j.Findings = slices.DeleteFunc(j.Findings, func(f Finding) bool { return f.Undecided })
 	}
-	if lack := j.vacuousReason(small); j.Verdict == OK && lack != "" {
+	if err := j.checkNotVacuous(small); j.Verdict == OK && err != nil {
 		j.Verdict = Vacuous
-		j.Findings = append(j.Findings, Finding{Oracle: Program, Says: lack})
+		j.Findings = append(j.Findings, Finding{Oracle: Program, Says: err.Error()})
 	}
 }
 
-// vacuousReason explains why a run did too little to be meaningful, or returns "". Every run needs client
+// checkNotVacuous returns an error if a run did too little to be meaningful. Every run needs client
 // operations and oracle checks. Unless small is set, it must also exercise the planned workload and
 // faults, or use locks if there is no plan. Events after healing are ignored, because every client
 // acquires a lock in that phase.
-func (j *Result) vacuousReason(small bool) string {
+func (j *Result) checkNotVacuous(small bool) error {
 	lines := j.History.Lines
 	var compared uint64
 	var idle []string
@@ -152,33 +153,33 @@ func (j *Result) vacuousReason(small bool) string {
 	acquires := plan.Actions[*plan.Acquire](j.Plan)
 	switch {
 	case len(lines) == 0:
-		return "the history is empty"
+		return errors.New("the history is empty")
 	case !j.complete():
-		return "the history is incomplete"
+		return errors.New("the history is incomplete")
 	case j.Counts.Operations == 0:
-		return "no client sent a request"
+		return errors.New("no client sent a request")
 	case compared == 0:
-		return "no oracle checked a client response"
+		return errors.New("no oracle checked a client response")
 	case len(j.Plan.Workers) > 0 && onlyCalls:
-		return "the run recorded neither its log nor any client requests"
+		return errors.New("the run recorded neither its log nor any client requests")
 	case small:
-		return ""
+		return nil
 	case len(j.Plan.Workers) == 0 &&
 		(slices.Contains(idle, history.OracleLinearizability) || slices.Contains(idle, history.OracleReferenceModel) && !onlyCalls):
-		return strings.Join(idle, ", ") + " had nothing to check"
+		return errors.New(strings.Join(idle, ", ") + " had nothing to check")
 	case c.Grants == 0 && len(acquires) > 0:
-		return "no lock was granted, although the plan has acquires"
+		return errors.New("no lock was granted, although the plan has acquires")
 	case c.Acts == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.Act > 0 }):
-		return "no guarded resource was used, although the plan has guarded writes"
+		return errors.New("no guarded resource was used, although the plan has guarded writes")
 	case c.OverHTTP == 0 && j.History.Header().Target == history.TargetProcess &&
 		slices.ContainsFunc(plan.Actions[*plan.Lease](j.Plan), func(a *plan.Lease) bool { return a.HTTP }):
-		return "no lease was granted over HTTP, although the plan has lease requests"
+		return errors.New("no lease was granted over HTTP, although the plan has lease requests")
 	case c.OverRedis == 0 && j.History.Header().Target == history.TargetProcess && len(plan.Actions[*plan.Keys](j.Plan)) > 0:
-		return "no key was granted on a Redis port, although the plan has Redis requests"
+		return errors.New("no key was granted on a Redis port, although the plan has Redis requests")
 	case c.Faults == 0 && len(j.Plan.Faults) > 0:
-		return "none of the planned faults was injected"
+		return errors.New("none of the planned faults was injected")
 	}
-	return ""
+	return nil
 }
 
 // complete reports whether the history contains its final phase.

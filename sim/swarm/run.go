@@ -3,6 +3,7 @@ package swarm
 import (
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -61,27 +62,27 @@ func RunOf(seed uint64, j *checker.Result) Run {
 	}
 }
 
-// differ describes how two runs of the same plan differ, or returns "" if they are equal. Runs that
+// differ returns an error if two runs of the same plan differ. Runs that
 // exceeded their time limit or have no digest cannot be compared.
-func differ(a, b *checker.Result) string {
+func differ(a, b *checker.Result) error {
 	if a.Stopped || b.Stopped || a.Digest == (Digest{}) || a.Digest == b.Digest && a.Verdict == b.Verdict {
-		return ""
+		return nil
 	}
 	says := fmt.Sprintf("two runs of the same plan differ: digest %s (%v), then %s (%v)",
 		Digest(a.Digest).short(), a.Verdict, Digest(b.Digest).short(), b.Verdict)
 	for i, l := range a.History.Lines {
 		if i >= len(b.History.Lines) {
-			return fmt.Sprintf("%s; the second history ends before event %d", says, l.Seq)
+			return fmt.Errorf("%s; the second history ends before event %d", says, l.Seq)
 		}
 		one, other := printed(l), printed(b.History.Lines[i])
 		if one != other {
-			return fmt.Sprintf("%s; event %d was %s, then %s", says, l.Seq, one, other)
+			return fmt.Errorf("%s; event %d was %s, then %s", says, l.Seq, one, other)
 		}
 	}
 	if len(b.History.Lines) > len(a.History.Lines) {
-		return fmt.Sprintf("%s; the first history ends after event %d", says, len(a.History.Lines))
+		return fmt.Errorf("%s; the first history ends after event %d", says, len(a.History.Lines))
 	}
-	return says + "; the histories are equal, but the guest's results differ"
+	return errors.New(says + "; the histories are equal, but the guest's results differ")
 }
 
 func printed(line any) string {

@@ -191,9 +191,9 @@ func runTwice(ctx context.Context, play Simulate, p plan.Plan, opts checker.Opti
 	if err != nil {
 		return nil, false, err
 	}
-	if says := differ(j, again); says != "" {
+	if err := differ(j, again); err != nil {
 		j.Verdict = checker.Nondeterminism
-		j.Findings = append([]checker.Finding{{Oracle: checker.Program, Says: says}}, j.Findings...)
+		j.Findings = append([]checker.Finding{{Oracle: checker.Program, Says: err.Error()}}, j.Findings...)
 	}
 	return j, true, nil
 }
