@@ -202,7 +202,7 @@ class Link:
         if not self._config.endpoints:  # addresses from the routing table may be stale
             return Unavailable(self.describe())
         for node in nodes:
-            alert = isinstance(node.failure, ssl.SSLError) and "ALERT" in str(node.failure)
+            alert = isinstance(node.failure, ssl.SSLError) and "ALERT" in (getattr(node.failure, "reason", None) or "")
             if not alert and not isinstance(node.failure, (ConfigError, ssl.SSLCertVerificationError)):
                 return Unavailable(self.describe())
         return ConfigError("check the endpoints and the certificates: " + "; ".join(f"{node.address}: {node.failure}" for node in nodes))
