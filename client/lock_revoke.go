@@ -129,6 +129,8 @@ type Revoker struct {
 	Label     string `json:"label,omitempty"`
 	// Reason is the operator's reason. It may be empty.
 	Reason string `json:"reason,omitempty"`
+	// ForMove is true if the lock is moving to another cluster, where it can be acquired again.
+	ForMove bool `json:"for_move,omitempty"`
 }
 
 // String returns the operator and the reason.

@@ -272,6 +272,7 @@ func revoker(in *lockstepv1.Revoker) (out *Revoker) {
 	out.Principal = in.GetPrincipal()
 	out.Label = in.GetLabel()
 	out.Reason = in.GetReason()
+	out.ForMove = in.GetForMove()
 	return out
 }
 

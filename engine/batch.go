@@ -107,3 +107,20 @@ func (x codec) requested(requested *[]LockRequest) codec {
 	}
 	return x
 }
+
+// revoke encodes both flags in one byte.
+func (x codec) revoke(c *Revoke) codec {
+	const now, forMove = 1, 2
+	var flags byte
+	if c.Now {
+		flags |= now
+	}
+	if c.ForMove {
+		flags |= forMove
+	}
+	x = x.string(&c.Path).token(&c.Token).byte(&flags)
+	if !x.writes() {
+		c.Now, c.ForMove = flags&now != 0, flags&forMove != 0
+	}
+	return x.must(flags <= now|forMove).string(&c.Reason)
+}

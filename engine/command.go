@@ -221,6 +221,8 @@ type Revoke struct {
 	Now   bool
 	// Reason is a human-readable explanation from the operator.
 	Reason string
+	// ForMove tells the holder that the lock is moving to another cluster.
+	ForMove bool
 }
 
 func (c *Revoke) lock() (string, authz.Permissions) { return c.Path, authz.Force }

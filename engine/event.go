@@ -1,8 +1,6 @@
 package engine
 
-import (
-	"lockstep/api/routes"
-)
+import "lockstep/api/routes"
 
 // EventKind mirrors lockstep.v1.EventKind. The comment on each kind lists the fields that it sets.
 // Node and Principal are both stored in Event.Name.
@@ -76,4 +74,6 @@ type Revoker struct {
 	*Client
 	// Reason is the operator's reason. It may be empty.
 	Reason string
+	// ForMove is copied from Revoke.
+	ForMove bool
 }

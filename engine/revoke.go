@@ -19,7 +19,7 @@ func (e *Engine) revoke(s *session, c *Revoke) Result {
 	if !found {
 		return e.reject(ReasonNoGrant)
 	}
-	by := &Revoker{Client: s.client, Reason: c.Reason}
+	by := &Revoker{Client: s.client, Reason: c.Reason, ForMove: c.ForMove}
 	switch {
 	case g.session == 0: // no holder to notify
 		testprobe.Reached(testprobe.EngineClearedWhatWasLeftBehind)

@@ -298,7 +298,7 @@ func (x codec) body(v Command) codec {
 	case *SetValue:
 		return x.string(&v.Path).token(&v.Token).string(&v.Data).bool(&v.Checked).version(&v.Version).bool(&v.Ephemeral)
 	case *Revoke:
-		return x.string(&v.Path).token(&v.Token).bool(&v.Now).string(&v.Reason)
+		return x.revoke(v)
 	case *RevocationSeen:
 		return x.uint(&v.Number)
 	case *SetRules:

@@ -25,6 +25,12 @@ func RevokeReason(reason string) RevokeOption {
 	return func(m *lockstepv1.Revoke) { m.Reason = reason }
 }
 
+// RevokeForMove tells the holder that the lock is moving to another cluster, so that a group member
+// rejoins instead of leaving. Range moves set this option.
+func RevokeForMove() RevokeOption {
+	return func(m *lockstepv1.Revoke) { m.ForMove = true }
+}
+
 // Revoke asks the holder of the grant with the given token to release it. The holder may finish its
 // work first (see [client.WithYield]), and its grant becomes invalid before another client can acquire
 // the lock. A persistent grant whose session has ended is released immediately.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"lockstep/client"
@@ -94,7 +93,7 @@ func (m *Membership) wasRevoked(grant *client.Grant, loss error) bool {
 
 func revokedByMove(grant *client.Grant) bool {
 	by := grant.Revoker()
-	return by != nil && strings.HasPrefix(by.Reason, clientapi.MoveRevokeReason)
+	return by != nil && by.ForMove
 }
 
 // rejoin acquires the name again and publishes the data. It reports whether there is a new grant.

@@ -102,10 +102,18 @@ func TestMemberSurvives(t *testing.T) {
 		})
 	}
 	withMember(t, "revocation by a canceled move", func(t *testing.T, f *fixture) {
-		reason := admin.RevokeReason("the lock is moving to cluster b") // other versions send this exact text
-		_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token(), reason)
+		_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token(), admin.RevokeForMove())
 		require.NoError(t, err)
 		f.expect("a=old", nil)
+	})
+}
+
+func TestRevocationReasonCannotImitateAMove(t *testing.T) {
+	withMember(t, "same reason as a move", func(t *testing.T, f *fixture) {
+		reason := admin.RevokeReason("the lock is moving to cluster b")
+		_, err := admin.New(f.other).Revoke(t.Context(), group+"/a", f.me.Grant().Token(), reason)
+		require.NoError(t, err)
+		f.expect("", client.ReasonRevoked)
 	})
 }
 

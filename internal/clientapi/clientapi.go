@@ -7,10 +7,6 @@ package clientapi
 
 import lockstepv1 "lockstep/api/lockstep/v1"
 
-// MoveRevokeReason is the prefix of the revocation reason used by range moves. Group members match on
-// it to decide whether to rejoin, so it must not change between versions.
-const MoveRevokeReason = "the lock is moving to cluster "
-
 // Handle holds the internal API of the struct that embeds it.
 type Handle[API any] struct{ api API }
 

@@ -885,6 +885,7 @@ func toRevoker(in *engine.Revoker) (out *lockstepv1.Revoker) {
 	out.Principal = in.Principal
 	out.Label = in.Label
 	out.Reason = in.Reason
+	out.ForMove = in.ForMove
 	return out
 }
 
@@ -1205,6 +1206,7 @@ func fromRevoke(in *lockstepv1.Revoke) (out *engine.Revoke) {
 	out.Token = engine.Token(in.GetToken())
 	out.Now = in.GetNow()
 	out.Reason = in.GetReason()
+	out.ForMove = in.GetForMove()
 	return out
 }
 

@@ -117,7 +117,7 @@ var omitted = []string{
 	"Rejection.addresses", "Rejection.federated",
 	// The reference model does not compute these fields.
 	"BindSession.without_events", "ChangeKeys.polls",
-	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "Deadlock.time_ns",
+	"Revoke.reason", "Revoke.for_move", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "Deadlock.time_ns",
 	// These fields are only used to display leases.
 	"Grant.lease", "Event.lease", "SessionInfo.remaining_ns", "ListSessions.only", "ListSessions.without_leases",
 	// These fields are only used for search and diagnostics.

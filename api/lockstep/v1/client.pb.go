@@ -5060,7 +5060,9 @@ type Revoke struct {
 	// resource.
 	Now bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
 	// A human-readable reason, which is sent to the holder and recorded in the audit log. At most 256 bytes.
-	Reason        string `protobuf:"bytes,85,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,85,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The lock is moving to another cluster, where the holder may acquire it again.
+	ForMove       bool `protobuf:"varint,5,opt,name=for_move,json=forMove,proto3" json:"for_move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5128,6 +5130,13 @@ func (x *Revoke) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Revoke) GetForMove() bool {
+	if x != nil {
+		return x.ForMove
+	}
+	return false
 }
 
 type Revoked struct {
@@ -15840,13 +15849,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\v_if_version\"W\n" +
 	"\bValueSet\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x121\n" +
-	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\x90\x01\n" +
+	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xab\x01\n" +
 	"\x06Revoke\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x10\n" +
 	"\x03now\x18\x04 \x01(\bR\x03now\x12\x16\n" +
-	"\x06reason\x18U \x01(\tR\x06reason\"T\n" +
+	"\x06reason\x18U \x01(\tR\x06reason\x12\x19\n" +
+	"\bfor_move\x18\x05 \x01(\bR\aforMove\"T\n" +
 	"\aRevoked\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\\\n" +

@@ -2442,8 +2442,10 @@ type Revoker struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Principal string                 `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
 	// The operator's client label, such as the user and host name.
-	Label         string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Label  string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The lock is moving to another cluster, where the holder may acquire it again.
+	ForMove       bool `protobuf:"varint,4,opt,name=for_move,json=forMove,proto3" json:"for_move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2497,6 +2499,13 @@ func (x *Revoker) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Revoker) GetForMove() bool {
+	if x != nil {
+		return x.ForMove
+	}
+	return false
 }
 
 // Rejection reports that a request was definitively rejected and had no effect.
@@ -4064,11 +4073,12 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\arevoker\x18U \x01(\v2\x14.lockstep.v1.RevokerR\arevoker\x12\x19\n" +
 	"\bclock_ns\x18Z \x01(\x03R\aclockNs\x12\x14\n" +
 	"\x05lease\x18[ \x01(\bR\x05lease\x12\x14\n" +
-	"\x05label\x18\\ \x01(\tR\x05label\"U\n" +
+	"\x05label\x18\\ \x01(\tR\x05label\"p\n" +
 	"\aRevoker\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x9a\x04\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x19\n" +
+	"\bfor_move\x18\x04 \x01(\bR\aforMove\"\x9a\x04\n" +
 	"\tRejection\x12+\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x13.lockstep.v1.ReasonR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12*\n" +

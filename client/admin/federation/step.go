@@ -11,7 +11,6 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/internal/clientapi"
 )
 
 const (
@@ -203,7 +202,7 @@ func (m *move) revoke(ctx context.Context) error {
 			if err := m.keepDrain(ctx); err != nil {
 				return err
 			}
-			_, err := m.source.admin.Revoke(ctx, l.Path, g.Token, admin.RevokeReason(clientapi.MoveRevokeReason+m.To))
+			_, err := m.source.admin.Revoke(ctx, l.Path, g.Token, admin.RevokeForMove(), admin.RevokeReason("the lock is moving to cluster "+m.To))
 			if err != nil && !errors.Is(err, client.ErrLost) {
 				return m.source.wrap(err)
 			}
