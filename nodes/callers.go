@@ -2,7 +2,6 @@ package nodes
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -61,8 +60,8 @@ func (n *Node) serveWatches(ctx context.Context, in *peers.Inbound) {
 
 // watcher returns the dependencies for a principal's watches, or an error if this node cannot serve events.
 func (n *Node) watcher(ctx context.Context, principal string) (watch.Deps, error) {
-	if why := n.identity.Load().LeftOut(); why != "" {
-		return watch.Deps{}, errors.New(why)
+	if err := n.identity.Load().LeftOut(); err != nil {
+		return watch.Deps{}, err
 	}
 	return watch.Deps{
 		Source: n.replica, Clock: n.deps.Clocks.Mono, Node: n.cfg.Node, Principal: principal, ACL: n.server.ACL,

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/diagnosis"
 	"lockstep/internal/prose"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/identity"
 	"lockstep/transport"
 )
 
@@ -28,9 +29,11 @@ func (n *Node) Problems() health.Problems {
 	}
 	node := n.cfg.Node
 	leader, _ := n.raft.Load().Leader()
-	switch waits := cmp.Or(n.identity.Load().LeftOut(), n.identity.Load().NotReadyReason()); {
-	case waits != "":
-		all.Add(health.NotJoined, node, waits, "")
+	switch notJoined := cmp.Or(n.identity.Load().LeftOut(), n.identity.Load().NotReadyReason()); {
+	case errors.Is(notJoined, identity.ErrDiskRejected):
+		all.Add(health.DiskRejected, node, notJoined.Error(), "")
+	case notJoined != nil:
+		all.Add(health.NotJoined, node, notJoined.Error(), "")
 	case leader == "":
 		all.Add(health.NoLeader, node, "no leader is known", "if this persists, run `lockstep status`")
 	case leader == node && n.tracker.Current() == nil:

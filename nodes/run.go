@@ -178,7 +178,10 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
 		if n.identity.Load().MayDialPeers() {
 			n.peers.SetMembers(now)
 		}
-		why := n.identity.Load().LeftOut()
+		var why string
+		if err := n.identity.Load().LeftOut(); err != nil {
+			why = err.Error()
+		}
 		if why != "" && why != leftOut {
 			n.deps.Logger.Warn("this node is no longer a cluster member", "reason", why)
 			n.peers.DropClients(why) // otherwise their watches would hang forever

@@ -14,6 +14,7 @@ const (
 	NotRunning          Code = "not_running"
 	ListenerFailed      Code = "listener_failed"
 	NotJoined           Code = "not_joined"
+	DiskRejected        Code = "disk_rejected"
 	NoLeader            Code = "no_leader"
 	Lagging             Code = "lagging"
 	DiskFull            Code = "disk_full"
@@ -55,7 +56,7 @@ const (
 
 var nodeCodes = map[Code]Severity{
 	NotRunning: Fatal, ListenerFailed: Fatal,
-	NotJoined: Error, NoLeader: Error, Lagging: Error, DiskFull: Error, DiskUnwritable: Error,
+	NotJoined: Error, DiskRejected: Error, NoLeader: Error, Lagging: Error, DiskFull: Error, DiskUnwritable: Error,
 	DiskStalled: Error, NoDescriptors: Error, CertificateExpired: Error, CertificateRevoked: Error,
 	SplitBrain: Critical, ClusterInactive: Critical, ClusterRemoved: Critical,
 	DiskLow: Warning, DiskSlow: Warning, CertificateExpiring: Warning, AuditFailing: Warning, BackupFailing: Warning,

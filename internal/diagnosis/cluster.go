@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"lockstep/api/health"
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -76,7 +75,7 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 		all = all.Without(health.ClusterInactive, health.ClusterRemoved)
 	}
 	if c.GetLeader() == "" {
-		return withoutQuorum(all)
+		return withoutQuorum(all, s)
 	}
 	var leader *lockstepv1.Status
 	for _, other := range c.GetNodes() {
@@ -87,7 +86,7 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 	member := slices.ContainsFunc(leader.GetMembers(), func(m *lockstepv1.Member) bool { return m.GetNode() == name })
 	applied := s.GetPosition().GetIndex()
 	switch {
-	case len(leader.GetMembers()) > 0 && !member && !all.Has(health.NotJoined): // it may never learn of its removal
+	case len(leader.GetMembers()) > 0 && !member && !hasNotJoined(all): // it may never learn of its removal
 		all = all.Without(health.NoLeader)
 		all.Add(health.NotJoined, name, name+" is no longer a member of the cluster, but is still running", "stop it")
 	case all.Has(health.NoLeader):
@@ -102,12 +101,19 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 	return all
 }
 
+func hasNotJoined(all health.Problems) bool {
+	return all.Has(health.NotJoined) || all.Has(health.DiskRejected)
+}
+
 // withoutQuorum adjusts a node's problems during an outage. A rejected node cannot tell whether the
 // cluster has a quorum, so it suggests a member replacement, which is impossible without one.
-func withoutQuorum(all health.Problems) health.Problems {
+func withoutQuorum(all health.Problems, s *lockstepv1.Status) health.Problems {
 	for i, p := range all {
-		if p.Code == health.NotJoined && strings.Contains(p.Message, "lockstep members replace") {
-			all[i].Message, _, _ = strings.Cut(p.Message, ": ")
+		if p.Code == health.DiskRejected {
+			all[i].Message = p.Node + " is using a disk that has been replaced or is an old copy"
+			if s.GetClusterId() == "" {
+				all[i].Message = p.Node + " has an empty disk, but the cluster expects its previous disk"
+			}
 			all[i].Advice = "start it with its latest data directory; a lost disk can only be replaced while the cluster has a quorum"
 		}
 	}
@@ -118,7 +124,7 @@ func withoutQuorum(all health.Problems) health.Problems {
 func outage(c *lockstepv1.Cluster, known health.Problems) (all health.Problems) {
 	var voters, responding, withData, broken int
 	formed := false
-	faults := known.Without(health.NoLeader, health.Lagging, health.NotJoined)
+	faults := known.Without(health.NoLeader, health.Lagging, health.NotJoined, health.DiskRejected)
 	for _, n := range c.GetNodes() {
 		hasData := n.GetStatus().GetClusterId() != ""
 		formed = formed || hasData
@@ -155,7 +161,7 @@ func outage(c *lockstepv1.Cluster, known health.Problems) (all health.Problems) 
 			"if a majority of the disks is permanently lost, see `lockstepd recover --help`"
 	case len(tooFar(c)) > 0:
 		message, advice = "no leader, although "+up+": they are too far apart for their timeouts", tooFar(c)[0].Advice
-	case known.Has(health.NotJoined):
+	case hasNotJoined(known):
 		message, advice = "no leader yet", "see what each node is waiting for"
 	default:
 		message, advice = "no leader, although "+up, "an election takes a few seconds; if this persists, "+checkPorts

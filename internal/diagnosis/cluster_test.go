@@ -48,7 +48,7 @@ func reporting(leader string, codes ...health.Code) *lockstepv1.Cluster {
 		if code != "" {
 			all.Add(code, name, "it has a problem: run `lockstep members replace`", "")
 		}
-		s := &lockstepv1.Status{ClusterId: prose.If(code != health.NotJoined, "id"), Problems: all.Proto()}
+		s := &lockstepv1.Status{ClusterId: prose.If(code != health.NotJoined && code != health.DiskRejected, "id"), Problems: all.Proto()}
 		if code == health.Unreachable {
 			s = nil
 		}
@@ -77,9 +77,13 @@ func TestProblems(t *testing.T) {
 }
 
 func TestAdviceDuringAnOutageNeedsNoQuorum(t *testing.T) {
-	all := Problems(reporting("", health.NoLeader, health.NotJoined, health.Unreachable))
+	all := Problems(reporting("", health.NoLeader, health.DiskRejected, health.Unreachable))
 	assert.Regexp(t, "^no quorum: 1 of 3 .*lockstepd recover", all[0].String())
 	assert.NotContains(t, fmt.Sprint(all), "lockstep members")
+	assert.Contains(t, fmt.Sprint(all), "n2 has an empty disk")
+
+	sameText := Problems(reporting("", health.NoLeader, health.NotJoined, health.Unreachable))
+	assert.Contains(t, fmt.Sprint(sameText), "lockstep members", "only the code matters")
 
 	moved := reporting("", health.NoLeader, health.Unreachable, health.Unreachable)
 	moved.Nodes[0].Problem = "n1 responds only at the endpoint"

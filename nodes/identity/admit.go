@@ -20,7 +20,7 @@ func (k *Keeper) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.
 	}
 	k.agreed[node] = problem == nil
 	if problem == nil {
-		k.heard[node], k.expelled = intro, ""
+		k.heard[node], k.expelled = intro, nil
 		k.noteAddressRequest(intro)
 		if k.ready {
 			k.checkRollback(node, intro.GetMemory())
@@ -72,7 +72,7 @@ func (k *Keeper) returning(node string, intro *lockstepv1.Introduction) (about s
 		return node, replaced(node, k.cfg.Cluster)
 	case newer >= 0 && !intro.GetUnsettled() && find(intro.GetMembers(), k.cfg.Node) == nil:
 		why := expelled(k.cfg.Node, k.cfg.Cluster)
-		k.expelled = why.GetDetail()
+		k.expelled = errorOf(why)
 		return k.cfg.Node, why
 	case find(intro.GetMembers(), k.cfg.Node) == nil: // the peer's configuration is older or uncommitted
 	case newer > 0 && !mayHave(intro.GetMembers(), k.cfg.Node, k.record.Disk):

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/group/raftwire"
 )
 
@@ -12,6 +13,9 @@ var ErrOutdated = errors.New("identity: this data directory can no longer be use
 
 // ErrRolledBack is the ErrOutdated for a disk that is missing data that the node has acknowledged.
 var ErrRolledBack = fmt.Errorf("%w", ErrOutdated)
+
+// ErrDiskRejected is wrapped by NotReadyReason and LeftOut if this node's disk is empty, replaced or an old copy.
+var ErrDiskRejected = errors.New("identity: the cluster does not accept this disk")
 
 // AddressError is returned by Open if the only voter advertises an address that its log does not have.
 type AddressError struct{ Node, Advertised, Stored string }
@@ -33,6 +37,13 @@ type detailedError struct {
 
 func (e detailedError) Error() string { return e.message }
 func (e detailedError) Unwrap() error { return e.sentinel }
+
+func errorOf(p *lockstepv1.Problem) error {
+	if p.GetDiskRejected() {
+		return detailedError{ErrDiskRejected, p.GetDetail()}
+	}
+	return errors.New(p.GetDetail())
+}
 
 // outdatedError returns the ErrOutdated for a disk that has been disabled.
 func (r record) outdatedError() error {

@@ -57,7 +57,7 @@ func (k *Keeper) form() *lockstepv1.Problem {
 			k.cfg.Node, k.cfg.Cluster, k.cfg.Node)
 	}
 	if k.record.Outdated != "" {
-		return problem("%s", k.record.Outdated)
+		return k.record.outdatedProblem()
 	}
 	if node := k.peerWithData(); node != "" {
 		if k.isInitStarted() {
@@ -83,7 +83,7 @@ func (k *Keeper) abandonCreation(node string) *lockstepv1.Problem {
 		"its data directory has no data, so stop the node and delete that directory; then see `lockstep status`",
 		k.cfg.Node, k.cfg.Cluster, node)
 	save(k.deps.Raft, recordKey, k.record)
-	return problem("%s", k.record.Outdated)
+	return k.record.outdatedProblem()
 }
 
 // isInitStarted reports whether this node or another configured member has persisted a charter, and is

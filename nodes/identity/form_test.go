@@ -31,7 +31,7 @@ func TestInitDoesNotApplyToReplacedDisks(t *testing.T) {
 	introducePair(n2, n3)
 	introducePair(n1, n2)
 	assert.Empty(t, n2.record.Charter)
-	assert.Contains(t, n2.NotReadyReason(), "cannot be formed")
+	assert.ErrorContains(t, n2.NotReadyReason(), "cannot be formed")
 }
 
 func TestCreationDoesNotResumeAfterContactWithExistingCluster(t *testing.T) {

@@ -102,13 +102,13 @@ type Keeper struct {
 	// membership change.
 	ahead *newerConfig
 	// expelled holds the reason given by peers if they no longer consider this node a member.
-	expelled string
+	expelled error
 	// addressCheck keeps a node from joining while its disk may be a copy. See address.go.
 	addressCheck addressCheck
 	// ready is set once the node has joined its cluster.
 	ready bool
 	// waits is the reason the node has not joined yet.
-	waits string
+	waits error
 	// logged holds the messages that have been logged recently. since is the time when it was last cleared.
 	logged map[string]bool
 	since  time.Time
@@ -235,7 +235,7 @@ func (k *Keeper) Rejected(why *lockstepv1.Problem) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.ready {
-		k.expelled = why.GetDetail()
+		k.expelled = errorOf(why)
 		return
 	}
 	k.wait(why)
@@ -257,7 +257,7 @@ func compare(a, b *lockstepv1.Introduction) int {
 // a problem that lists the missing members. k.mu must be held.
 func (k *Keeper) returned() *lockstepv1.Problem {
 	if k.record.Outdated != "" {
-		return problem("%s", k.record.Outdated)
+		return k.record.outdatedProblem()
 	}
 	accepted := k.accepted()
 	if !k.confirmAddress(accepted) {
@@ -276,11 +276,11 @@ func (k *Keeper) returned() *lockstepv1.Problem {
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {
 		k.checkRollback(node, accepted[node].GetMemory())
 		if k.record.Outdated != "" {
-			return problem("%s", k.record.Outdated)
+			return k.record.outdatedProblem()
 		}
 	}
 	k.abstain(accepted)
-	k.ready, k.waits = true, ""
+	k.ready, k.waits = true, nil
 	k.deps.Logger.Info("joined cluster", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster, "start", k.record.Start)
 	k.deps.Changed()
 	return nil
@@ -367,15 +367,15 @@ func (k *Keeper) wait(why *lockstepv1.Problem) {
 	if why == nil {
 		return
 	}
-	k.waits = why.GetDetail()
-	if !k.shouldLog(k.waits) {
+	k.waits = errorOf(why)
+	if !k.shouldLog(why.GetDetail()) {
 		return
 	}
 	if why.GetCode() == pending {
-		k.deps.Logger.Info("waiting to join the cluster", "reason", k.waits)
+		k.deps.Logger.Info("waiting to join the cluster", "reason", why.GetDetail())
 		return
 	}
-	k.deps.Logger.Warn("cannot join the cluster", "reason", k.waits)
+	k.deps.Logger.Warn("cannot join the cluster", "reason", why.GetDetail())
 }
 
 // rejected logs that this node has rejected another one.
@@ -425,14 +425,14 @@ func listed(servers []raftwire.Server) []*lockstepv1.DiskMember {
 // bootstrap writes the initial Raft configuration, using the members in record.Charter.
 func (k *Keeper) bootstrap() *lockstepv1.Problem {
 	if k.record.Outdated != "" {
-		return problem("%s", k.record.Outdated)
+		return k.record.outdatedProblem()
 	}
 	k.deps.CreatingCluster()
 	if err := k.deps.Raft.Bootstrap(k.record.servers()); err != nil && !errors.Is(err, raftwire.ErrHasState) {
 		return problem("%s failed to write the initial Raft configuration: %v", k.cfg.Node, err)
 	}
 	k.deps.Logger.Info("bootstrapped new cluster", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster, "members", len(k.record.Charter))
-	k.ready, k.waits = true, ""
+	k.ready, k.waits = true, nil
 	k.deps.Changed()
 	return nil
 }

@@ -138,7 +138,7 @@ func formed(t *testing.T) (n1, n2, n3 *process) {
 		introducePair(n2, n3)
 	}
 	for _, n := range []*process{n1, n2, n3} {
-		require.Empty(t, n.NotReadyReason(), n.node)
+		require.NoError(t, n.NotReadyReason(), n.node)
 		require.Equal(t, n1.ClusterID(), n.ClusterID(), n.node)
 	}
 	return n1, n2, n3
@@ -170,7 +170,8 @@ func TestReplacedDiskIsRejected(t *testing.T) {
 		assert.Contains(t, own.GetDetail(), "members replace n3")
 		assert.Equal(t, "another disk", other.Disk("n3"), "%s takes the old disk for the one of n3", other.node)
 	}
-	assert.Contains(t, old.NotReadyReason(), "disk that has been replaced")
+	assert.ErrorContains(t, old.NotReadyReason(), "disk that has been replaced")
+	assert.ErrorIs(t, old.NotReadyReason(), ErrDiskRejected)
 }
 
 // A node that has just started must not be told to delete its data because another node's disk is
@@ -223,16 +224,17 @@ func TestWipedNodesDoNotMisleadEachOther(t *testing.T) {
 	introducePair(n1, n2)
 	introducePair(n1, n3)
 	introducePair(n2, n3)
-	assert.Contains(t, n2.NotReadyReason(), "members replace n2")
-	assert.Contains(t, n3.NotReadyReason(), "members replace n3")
+	assert.ErrorContains(t, n2.NotReadyReason(), "members replace n2")
+	assert.ErrorContains(t, n3.NotReadyReason(), "members replace n3")
+	assert.ErrorIs(t, n3.NotReadyReason(), ErrDiskRejected)
 
 	n1.disk.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n2", Address: "n2:1", Joining: true})
 	intro := n1.Introduce("n2")
 	n2.heard["n1"] = intro
 	introducePair(n2, n3)
-	assert.Contains(t, n2.NotReadyReason(), "once it reconnects to n1")
+	assert.ErrorContains(t, n2.NotReadyReason(), "once it reconnects to n1")
 	require.Nil(t, n2.receiveIntro("n1", intro))
-	assert.Empty(t, n2.NotReadyReason())
+	assert.NoError(t, n2.NotReadyReason())
 }
 
 // Restarting a disk that was restored from an old copy must not make it look current.
@@ -242,7 +244,7 @@ func TestStaleCopyDetectedAcrossRestarts(t *testing.T) {
 	restarted := start(t, "n3", n3.disk)
 	introducePair(n1, restarted)
 	introducePair(n2, restarted)
-	require.Empty(t, restarted.NotReadyReason())
+	require.NoError(t, restarted.NotReadyReason())
 	require.Empty(t, restarted.halted)
 
 	var process *process
@@ -285,18 +287,18 @@ func TestWaitForVotersTimesOut(t *testing.T) {
 	n2.disk.append(5, n2.disk.members...)
 	returned := start(t, "n1", n1.disk)
 	introducePair(returned, n2)
-	assert.Contains(t, returned.NotReadyReason(), "waiting for other members to respond: n3")
+	assert.ErrorContains(t, returned.NotReadyReason(), "waiting for other members to respond: n3")
 	n3.disk.Status.Term = 8
 	introducePair(returned, n3)
-	assert.Empty(t, returned.NotReadyReason())
+	assert.NoError(t, returned.NotReadyReason())
 	assert.Equal(t, raftwire.Past{}.With(8, 5, 2), returned.disk.past)
 
 	returned = start(t, "n1", n1.disk)
 	returned.clock.Advance(quorumWait)
 	returned.Proceed()
-	assert.NotEmpty(t, returned.NotReadyReason(), "one of three is no majority")
+	assert.Error(t, returned.NotReadyReason(), "one of three is no majority")
 	introducePair(returned, n2)
-	assert.Empty(t, returned.NotReadyReason())
+	assert.NoError(t, returned.NotReadyReason())
 }
 
 // A wiped member must not rejoin until its demotion is committed, because the demotion could still be
@@ -343,7 +345,7 @@ func TestRejectedNodesDoNotLetANodeReturn(t *testing.T) {
 		require.NotNil(t, returned.Admit(other, foreign))
 	}
 	returned.Proceed()
-	assert.NotEmpty(t, returned.NotReadyReason())
+	assert.Error(t, returned.NotReadyReason())
 }
 
 // n3 was offline when n4 joined. n2 is lost and n1 has started removing it, so n1 and n4 report
@@ -377,7 +379,7 @@ func TestKnownVoterNamesItsSuccessor(t *testing.T) {
 	back := start(t, "n2", n2.disk)
 	assert.Contains(t, back.receiveIntro("n3", n3.Introduce("n2")).GetDetail(), "does not recognize n3", "it may be an unknown node")
 	assert.Nil(t, back.receiveIntro("n3", n3.Introduce("n2"), n1))
-	assert.Empty(t, back.NotReadyReason())
+	assert.NoError(t, back.NotReadyReason())
 }
 
 func TestSoleVoterRejectsUnknownNode(t *testing.T) {
@@ -406,7 +408,7 @@ func agreeing(t *testing.T, changed func()) *process {
 	n1 := start(t, "n1", nil)
 	n1.deps.Changed = changed
 	require.Nil(t, n1.initWith(start(t, "n2", nil), start(t, "n3", nil)))
-	require.Contains(t, n1.NotReadyReason(), "waiting for n2, n3 to agree")
+	require.ErrorContains(t, n1.NotReadyReason(), "waiting for n2, n3 to agree")
 	return n1
 }
 

@@ -48,20 +48,20 @@ func (k *Keeper) NonMember(node string) bool {
 	return k.belongs() && find(k.roster(), node) == nil
 }
 
-// LeftOut returns an explanation if this node is no longer a member, and "" otherwise.
-func (k *Keeper) LeftOut() string {
+// LeftOut returns an error if this node is no longer a member.
+func (k *Keeper) LeftOut() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.leftOut()
 }
 
 // leftOut implements LeftOut. k.mu must be held.
-func (k *Keeper) leftOut() string {
+func (k *Keeper) leftOut() error {
 	if leader, _ := k.deps.Raft.Leader(); leader != "" {
-		return ""
+		return nil
 	}
 	if members := k.roster(); len(members) > 0 && find(members, k.cfg.Node) == nil {
-		return expelled(k.cfg.Node, k.cfg.Cluster).GetDetail()
+		return errorOf(expelled(k.cfg.Node, k.cfg.Cluster))
 	}
 	return k.expelled
 }

@@ -59,7 +59,7 @@ func (k *Keeper) remember(node string, intro *lockstepv1.Introduction) *lockstep
 	// Only compare terms if the peer has restarted. Otherwise, a lower term may just mean that the
 	// introduction was delayed.
 	if !started && (intro.GetStart() < m.Start || intro.GetProcess() != m.Process) || started && intro.GetTerm() < m.Term {
-		return problem("%s", copied(node))
+		return diskProblem("%s", copied(node))
 	}
 	k.unsaved = k.unsaved || intro.GetTerm() > m.Term
 	m.Start = intro.GetStart()

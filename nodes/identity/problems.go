@@ -20,6 +20,21 @@ func problem(format string, args ...any) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_MEMBER, Detail: fmt.Sprintf(format, args...)}
 }
 
+// diskProblem is a problem that requires the node's latest disk or a member replacement.
+func diskProblem(format string, args ...any) *lockstepv1.Problem {
+	p := problem(format, args...)
+	p.DiskRejected = true
+	return p
+}
+
+// outdatedProblem reports why this disk has been disabled.
+func (r record) outdatedProblem() *lockstepv1.Problem {
+	if r.RolledBack {
+		return diskProblem("%s", r.Outdated)
+	}
+	return problem("%s", r.Outdated)
+}
+
 // awaitingInit reports that the node has no data and has not heard from any cluster.
 func awaitingInit(node, cluster string) *lockstepv1.Problem {
 	return notYet("%s has an empty data directory and is waiting for cluster %q: if the cluster is new, run `lockstep init` once; "+
@@ -33,7 +48,7 @@ func clusterExists(cluster, node string) *lockstepv1.Problem {
 
 // wiped reports that the cluster has a different disk ID on record for the node.
 func wiped(node, cluster string) *lockstepv1.Problem {
-	return problem("%s has an empty disk, but cluster %q expects its previous disk, "+
+	return diskProblem("%s has an empty disk, but cluster %q expects its previous disk, "+
 		"which is not mounted or was lost, wiped or replaced: "+
 		"restart the node with that disk; if the disk is lost and the other nodes have a quorum, run `lockstep members replace %s`; "+
 		"if a majority of the disks are lost, see `lockstepd recover --help`; "+
@@ -50,7 +65,7 @@ func copied(node string) string {
 // replaced reports that the node is using a disk that has since been replaced.
 func replaced(node, cluster string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityReplaced)
-	return problem("%s is using a disk that has been replaced in cluster %q: restart it with its most recent data directory; "+
+	return diskProblem("%s is using a disk that has been replaced in cluster %q: restart it with its most recent data directory; "+
 		"if that directory is lost, and %s", node, cluster, raftwire.ReplaceDiskAdvice(node))
 }
 

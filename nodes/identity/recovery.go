@@ -117,8 +117,8 @@ func (k *Keeper) takesPrecedence() bool {
 }
 
 // recoveryWaitReason explains why a recovered node is not serving yet. k.mu must be held.
-func (k *Keeper) recoveryWaitReason() string {
-	return fmt.Sprintf("%s will start serving as a single node shortly, unless %s was also recovered",
+func (k *Keeper) recoveryWaitReason() error {
+	return fmt.Errorf("%s will start serving as a single node shortly, unless %s was also recovered",
 		k.cfg.Node, strings.Join(slices.Sorted(maps.Keys(k.record.Alone.Others)), " or "))
 }
 

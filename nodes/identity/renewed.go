@@ -38,17 +38,17 @@ func (r record) renewed() (Renewed, error) {
 	return Renewed{Cluster: r.Cluster, Disk: r.Disk, Values: map[string][]byte{recordKey: data}}, err
 }
 
-// NotReadyReason explains why the node has not joined a cluster. It returns "" if the node has joined.
-func (k *Keeper) NotReadyReason() string {
+// NotReadyReason explains why the node has not joined a cluster. It returns nil if the node has joined.
+func (k *Keeper) NotReadyReason() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.waits == "" && k.record.Quorum > 0 {
+	if k.waits == nil && k.record.Quorum > 0 {
 		return k.incomplete()
 	}
-	if k.waits == "" && k.alone() == lockstepv1.Alone_ALONE_STARTING {
+	if k.waits == nil && k.alone() == lockstepv1.Alone_ALONE_STARTING {
 		return k.recoveryWaitReason()
 	}
-	if k.waits == "" {
+	if k.waits == nil {
 		return k.leftOut()
 	}
 	return k.waits
@@ -90,14 +90,14 @@ func (k *Keeper) Gathered(committed uint64) bool {
 }
 
 // incomplete explains why a restored cluster is not serving yet. k.mu must be held.
-func (k *Keeper) incomplete() string {
+func (k *Keeper) incomplete() error {
 	var missing []string
 	for _, m := range k.deps.Raft.Members() {
 		if !m.Voter {
 			missing = append(missing, m.Node)
 		}
 	}
-	return fmt.Sprintf("cluster %q started a new epoch on %s and will begin serving once %d of its members have the data: "+
+	return fmt.Errorf("cluster %q started a new epoch on %s and will begin serving once %d of its members have the data: "+
 		"start %s with empty data directories; "+
 		"if another node was also restored, remove its data directory",
 		k.cfg.Cluster, k.cfg.Node, k.record.Quorum, strings.Join(missing, " and "))

@@ -19,7 +19,7 @@ func TestNodeWaitsForPeerWithData(t *testing.T) {
 	rejected := n3.Admit("n2", intro)
 	require.NotNil(t, rejected)
 	assert.Equal(t, pending, rejected.GetCode(), rejected.GetDetail())
-	assert.Contains(t, n3.NotReadyReason(), "waiting for a node that has data")
+	assert.ErrorContains(t, n3.NotReadyReason(), "waiting for a node that has data")
 }
 
 // After a restore, one member is started with its old disk. A node that had just been added to the old
@@ -34,7 +34,7 @@ func TestEmptyDiskDoesNotJoinOldCluster(t *testing.T) {
 
 	n3 := start(t, "n3", nil)
 	introducePair(old, n3)
-	assert.Contains(t, n3.NotReadyReason(), "n1 has no leader")
+	assert.ErrorContains(t, n3.NotReadyReason(), "n1 has no leader")
 	introducePair(restored, n3)
 	assert.Equal(t, "restored", n3.ClusterID())
 }
@@ -51,10 +51,10 @@ func TestRenewedClusterNeedsAMajority(t *testing.T) {
 	n1 := start(t, "n1", d)
 	assert.False(t, n1.Complete())
 	assert.False(t, n1.Gathered(1))
-	assert.Contains(t, n1.NotReadyReason(), "start n2 and n3 with empty data directories")
+	assert.ErrorContains(t, n1.NotReadyReason(), "start n2 and n3 with empty data directories")
 	d.members[1].Voter = true
 	assert.True(t, n1.Complete())
-	assert.Empty(t, n1.NotReadyReason())
+	assert.NoError(t, n1.NotReadyReason())
 	d.members[1].Voter = false
 	assert.True(t, n1.Complete(), "once is enough")
 	assert.True(t, start(t, "n1", d).Complete(), "after a restart, too")

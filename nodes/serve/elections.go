@@ -26,7 +26,7 @@ func (s *Server) leading(ctx context.Context) *leadership.Leadership {
 		switch {
 		case node == s.id.Node:
 			testprobe.Reached(testprobe.ServeBecomingLeader)
-		case node != "", s.cluster.NotReadyReason() != "":
+		case node != "", s.cluster.NotReadyReason() != nil:
 			return nil // the caller relays the request or reports why the node is not ready
 		}
 		if !s.awaitChange(ctx, changed) {

@@ -32,7 +32,7 @@ func (e *electingRaft) Leader() (node, address string) {
 // member is a node that has joined its cluster.
 type member struct{ Cluster }
 
-func (member) NotReadyReason() string { return "" }
+func (member) NotReadyReason() error { return nil }
 
 func TestRequestsWaitInEveryElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

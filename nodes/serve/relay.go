@@ -39,14 +39,14 @@ func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpo
 	node, _ := s.raft.Leader()
 	switch node {
 	case "":
-		if waits := s.cluster.NotReadyReason(); waits != "" {
-			return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, "no leader: "+waits)
+		if err := s.cluster.NotReadyReason(); err != nil {
+			return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, "no leader: "+err.Error())
 		}
 		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
 			"no leader: "+s.id.Node+" has not heard from a leader; if this persists, check that a majority of the nodes are running")
 	case s.id.Node:
-		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
-			cmp.Or(s.cluster.NotReadyReason(), s.id.Node+" was elected and is becoming leader; try again"))
+		err := cmp.Or(s.cluster.NotReadyReason(), errors.New(s.id.Node+" was elected and is becoming leader; try again"))
+		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
 	}
 	if err := c.account.Take(fairshare.Relays, 1); err != nil {
 		return nil, exhausted(err)

@@ -60,8 +60,8 @@ type Raft interface {
 type Cluster interface {
 	// ClusterID returns the cluster's random ID, or "" if the node has not joined a cluster.
 	ClusterID() string
-	// NotReadyReason explains why the node has not joined the cluster. It returns "" if the node has joined.
-	NotReadyReason() string
+	// NotReadyReason explains why the node has not joined the cluster. It returns nil if the node has joined.
+	NotReadyReason() error
 	// Members returns the members of the cluster, or the initial members if it has not formed yet.
 	Members() []*lockstepv1.DiskMember
 }
@@ -275,7 +275,7 @@ func (s *Server) Welcome() *lockstepv1.Welcome {
 		return &lockstepv1.Welcome{}
 	}
 	leader := s.leader()
-	if leader.GetNode() == s.id.Node && s.cluster.NotReadyReason() != "" {
+	if leader.GetNode() == s.id.Node && s.cluster.NotReadyReason() != nil {
 		leader = nil
 	}
 	return &lockstepv1.Welcome{Leader: leader, Members: s.nodes(), Load: s.conns.load(), Federation: s.federation()}

@@ -48,12 +48,15 @@ func (s *Server) Status() *lockstepv1.Status {
 	digest := s.replica.Digest()
 	st := &lockstepv1.Status{
 		Node: s.id.Node, Version: s.id.Version, Cluster: s.id.Cluster, Federation: s.id.Federation,
-		ClusterId: s.cluster.ClusterID(), Waits: s.cluster.NotReadyReason(),
-		Role: raft.State.String(), Term: raft.Term, Leader: s.leader(), Members: s.nodes(),
+		ClusterId: s.cluster.ClusterID(),
+		Role:      raft.State.String(), Term: raft.Term, Leader: s.leader(), Members: s.nodes(),
 		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex, SlowWriteNs: int64(raft.SlowWrite),
 		Digest: fmt.Sprintf("%016x", digest.Sum), DigestIndex: digest.Index,
 		UptimeNs: int64(s.clocks.Boot()) - s.started, Backups: s.backups.Load(),
 		OverdueIndex: s.applyTimes.overdueIndex(s.clocks.Mono.Now()),
+	}
+	if err := s.cluster.NotReadyReason(); err != nil {
+		st.Waits = err.Error()
 	}
 	if s.certificates != nil {
 		st.Certificates = s.certificates()

@@ -114,7 +114,7 @@ var omitted = []string{
 	"SetRules.hierarchy", "SetRules.remove",
 	// These fields hold node-local state that is not derived from the log.
 	"Problem.leader", "SessionInfo.heard_ns", "SessionInfo.requests_per_second", "SessionInfo.address", "Event.clock_ns",
-	"Rejection.addresses", "Rejection.federated",
+	"Rejection.addresses", "Rejection.federated", "Problem.disk_rejected",
 	// The reference model does not compute these fields.
 	"BindSession.without_events", "ChangeKeys.polls",
 	"Revoke.reason", "Revoke.for_move", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "Deadlock.time_ns",

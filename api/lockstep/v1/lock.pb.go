@@ -3115,8 +3115,10 @@ type Problem struct {
 	// A human-readable message that describes the error and the next step.
 	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The leader, if known.
-	Leader        *Member `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
-	RetryAfterNs  int64   `protobuf:"varint,4,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
+	Leader       *Member `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
+	RetryAfterNs int64   `protobuf:"varint,4,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
+	// Set with CODE_NO_MEMBER, between nodes, if a member's disk is empty, replaced or an old copy.
+	DiskRejected  bool `protobuf:"varint,5,opt,name=disk_rejected,json=diskRejected,proto3" json:"disk_rejected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3177,6 +3179,13 @@ func (x *Problem) GetRetryAfterNs() int64 {
 		return x.RetryAfterNs
 	}
 	return 0
+}
+
+func (x *Problem) GetDiskRejected() bool {
+	if x != nil {
+		return x.DiskRejected
+	}
+	return false
 }
 
 // Range is a set of paths that moves between clusters as a whole.
@@ -4136,12 +4145,13 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05voter\x18\x03 \x01(\bR\x05voter\"\x9b\x01\n" +
+	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xc0\x01\n" +
 	"\aProblem\x12%\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x11.lockstep.v1.CodeR\x04code\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12+\n" +
 	"\x06leader\x18\x03 \x01(\v2\x13.lockstep.v1.MemberR\x06leader\x12$\n" +
-	"\x0eretry_after_ns\x18\x04 \x01(\x03R\fretryAfterNs\"K\n" +
+	"\x0eretry_after_ns\x18\x04 \x01(\x03R\fretryAfterNs\x12#\n" +
+	"\rdisk_rejected\x18\x05 \x01(\bR\fdiskRejected\"K\n" +
 	"\x05Range\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\rR\x05first\x12\x14\n" +
