@@ -109,10 +109,12 @@ func TestServerRejectionsArePredicted(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := Rejection(c.before, c.after, c.author, false)
-			assert.Equal(t, c.want == "", got == "", got)
-			assert.Contains(t, got, c.want)
-			assert.Equal(t, c.final, Rejection(c.before, c.after, c.author, true) != "")
+			if err := Rejection(c.before, c.after, c.author, false); c.want == "" {
+				assert.NoError(t, err)
+			} else {
+				assert.ErrorContains(t, err, c.want)
+			}
+			assert.Equal(t, c.final, Rejection(c.before, c.after, c.author, true) != nil)
 		})
 	}
 }

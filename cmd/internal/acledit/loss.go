@@ -1,6 +1,7 @@
 package acledit
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
@@ -143,23 +144,23 @@ func (p *Preview) Losses() (all []Loss) {
 	return all
 }
 
-// Rejection returns the reason the cluster would reject the change, or "" if it would be accepted.
+// Rejection returns an error if the cluster would reject the change.
 // author is the operator making the change, and confirmed is the value of --yes.
-func Rejection(before, after admin.ACL, author string, confirmed bool) string {
+func Rejection(before, after admin.ACL, author string, confirmed bool) error {
 	next := List(after)
 	err := next.Check(func(string) error { return nil })
 	switch {
 	case err != nil:
-		return err.Error()
+		return err
 	case len(next.Rules) > 0 && !next.Governed():
-		return "no principal would have the admin permission on /, so the ACL could never be changed again"
+		return errors.New("no principal would have the admin permission on /, so the ACL could never be changed again")
 	case confirmed:
-		return ""
+		return nil
 	case len(next.Rules) == 0 && len(before.Rules) > 0:
-		return "removing all rules disables access control; use --yes to confirm"
+		return errors.New("removing all rules disables access control; use --yes to confirm")
 	case !next.Of(author).Operator():
-		return author + " (you) would lose the admin permission on /; use --yes to confirm"
+		return errors.New(author + " (you) would lose the admin permission on /; use --yes to confirm")
 	default:
-		return ""
+		return nil
 	}
 }

@@ -177,7 +177,9 @@ func (a *aclChange) plan(ctx context.Context, c *client.Cluster) error {
 	}
 	a.result.Losses, err = losses(ctx, c, now, next)
 	if a.flags.dryRun {
-		a.result.Rejection = acledit.Rejection(now.ACL, next, now.Principal, a.flags.yes)
+		if rejection := acledit.Rejection(now.ACL, next, now.Principal, a.flags.yes); rejection != nil {
+			a.result.Rejection = rejection.Error()
+		}
 	} else if len(a.result.Losses) > 0 && !a.flags.yes {
 		return errLosses
 	}
