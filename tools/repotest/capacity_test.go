@@ -119,11 +119,14 @@ func TestEveryLimitHasACapacityEntry(t *testing.T) {
 	}
 }
 
+// entryReceiver matches how the parts of the engine reach the rejection methods.
+var entryReceiver = regexp.MustCompile(`^\w+\.entry\.`)
+
 // engineLimit returns the name of the limit if node is a call to one of the engine's rejection
 // methods, and "" otherwise.
 func engineLimit(node ast.Node) string {
 	if call, ok := node.(*ast.CallExpr); ok {
-		switch types.ExprString(call.Fun) {
+		switch entryReceiver.ReplaceAllString(types.ExprString(call.Fun), "e.") {
 		case "e.exhausted":
 			return types.ExprString(call.Args[0])
 		case "e.exceeded", "e.quotaReached":
